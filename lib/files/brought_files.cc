@@ -21,6 +21,9 @@ std::string fingerprint_of(const std::string& path, const std::string& hashes) {
   return chunk_hash(as_bytes(chunk_hash(as_bytes(path)) + hashes));
 }
 
+// The archive has this one too if the file has won a conflict.
+std::string as_chosen(const std::string& fingerprint) { return fingerprint + "+"; }
+
 std::string version_text(uint64_t size_bytes, int64_t mtime_ns) {
   return std::to_string(size_bytes) + " bytes of " + rfc3339_text(mtime_ns / 1'000'000);
 }
@@ -48,11 +51,11 @@ Result<bool> BroughtFiles::judge(Archive& archive, const std::string& path, cons
                                  const std::optional<FileEntry>& stored) {
   if (is_of_one_run(path) || parts_.tree.use_of(path) != FileTree::Use::kOrdinary) return false;
   const bool is_small = stamp.size_bytes <= kChunkBytes, has_rival = stored && stored->kind == FileEntry::Kind::kFile;
-  // If the application has never changed what an earlier container has brought, any difference is a deploy's.
-  const bool is_rival_brought =
-      has_rival && TRY(archive.has_fingerprint(fingerprint_of(path, stored->content))).value_or(false);
+  // If the application has never changed a version that the owner has chosen, any difference is a deploy's.
+  const bool is_rival_chosen =
+      has_rival && TRY(archive.has_fingerprint(as_chosen(fingerprint_of(path, stored->content)))).value_or(false);
   // Reproducible images give all versions of a file one time, so only a large copy is trusted by its time and size.
-  const bool may_be_news = has_rival && (is_rival_brought || stamp.mtime_ns >= stored->mtime_ns) &&
+  const bool may_be_news = has_rival && (is_rival_chosen || stamp.mtime_ns >= stored->mtime_ns) &&
                            (is_small || stamp.mtime_ns != stored->mtime_ns || stamp.size_bytes != stored->size_bytes);
   if (!may_be_news && ((!is_small && stamp.size_bytes > spare_bytes_) || readings_ >= kFingerprintedFilesMax))
     return false;
@@ -63,7 +66,7 @@ Result<bool> BroughtFiles::judge(Archive& archive, const std::string& path, cons
   // Nothing says which files the images of release 0.4.0 have brought.
   const std::optional<bool> was_brought = TRY(archive.has_fingerprint(content.value().fingerprint));
   const bool is_known = !may_be_news || content.value().is_stored ||
-                        (!is_rival_brought && was_brought.value_or(choice != OnConflict::kFile));
+                        (!is_rival_chosen && was_brought.value_or(choice != OnConflict::kFile));
   const FileVerdict verdict =
       judge_found_file({.content = is_known ? FoundFile::Content::kKnown : FoundFile::Content::kUnknown,
                         .elsewhere = Presence::kPresent,
@@ -78,6 +81,7 @@ Result<bool> BroughtFiles::judge(Archive& archive, const std::string& path, cons
   } else if (verdict != FileVerdict::kSetAside && was_brought != true) {
     fingerprints_.insert(content.value().fingerprint);
   }
+  if (verdict == FileVerdict::kWrite) fingerprints_.insert(as_chosen(content.value().fingerprint));
   return verdict == FileVerdict::kWrite;
 }
 

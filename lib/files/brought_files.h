@@ -1,7 +1,7 @@
 // Judges the files in a directory that is new to the archive: those that a container's image or entrypoint has brought.
 //
 // They have no base, so node/authority/found_file.h decides by whether their content is known. It is known if it is the
-// archive's. If the application has written the archive's, it is also known if it is older, or if an earlier start has
+// archive's. Unless the archive's has won a conflict, it is also known if it is older, or if an earlier start has
 // found it at this path. For that the archive keeps *fingerprints*: hashes of a path and its content.
 //
 // Thread rule: one thread.

@@ -163,7 +163,8 @@ Status Keeper::place(const KeeperRequest& request) {
     followed_ = request;
   }
   if (note_.content().has_led == 0) database_attributes_.place();
-  if (!do_changes_count() && std::exchange(may_have_git_locks_, false)) mirror_.remove_git_locks();
+  const bool is_in_term = led && leads();
+  if (!is_in_term && !do_changes_count() && std::exchange(may_have_git_locks_, false)) mirror_.remove_git_locks();
   may_have_git_locks_ = may_have_git_locks_ || leads();
   if (leads()) TRY(set_has_led(true));
   return mark_roots();

@@ -40,9 +40,9 @@ Status survey_path(const FileTree& tree, const std::string& path, DirectorySurve
     return {};
   }
   if (stamp->is_directory()) {
-    survey.has_folders = survey.has_folders || !is_root_path(path);
     std::vector<std::string> names = path.size() > kEntryPathBytesMax ? std::vector<std::string>() : TRY(place.list());
     std::ranges::sort(names);
+    survey.has_empty_folder = survey.has_empty_folder || (names.empty() && !is_root_path(path));
     const std::string start = path + "/";
     for (const std::string& name : names) {
       Status seen = survey_path(tree, start + name, survey);

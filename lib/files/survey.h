@@ -12,7 +12,7 @@ namespace litefs {
 struct DirectorySurvey {
   uint64_t files = 0;  // and links
   uint64_t size_bytes = 0;
-  bool has_folders = false;
+  bool has_empty_folder = false;
   std::vector<std::string> databases{};     // that the node will replicate as such, as this machine names them
   std::vector<std::string> sqlite_files{};  // others, which are ordinary files until SQLite writes them
   std::vector<std::string> left_out{};      // each with its reason

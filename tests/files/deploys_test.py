@@ -7,7 +7,7 @@ import subprocess
 
 from support.case import main
 from support.files import FilesCase
-from support.node import CREATE, insert, new_port, until
+from support.node import CREATE, WAL, insert, new_port, until
 
 
 class DeployCase(FilesCase):
@@ -78,6 +78,12 @@ class BroughtFiles(DeployCase):
         os.utime(earlier / "settings", (1000, 1000))
         self.assertEqual(self.sees(earlier, "-on-conflict", "file"), "one")
 
+    def test_an_images_older_default_gives_way_to_the_file_of_a_moved_application(self):
+        self.sees(self.directory("moved", settings="edited"))
+        for name in "first", "second":
+            os.utime((image := self.directory(name, settings="default")) / "settings", (1000, 1000))
+            self.assertEqual(self.sees(image), "edited")
+
     def test_an_older_copy_and_the_files_of_one_run_catch_up(self):
         self.sees(self.directory("first", **{"settings": "", "app.log": "1", "app.pid": "1"}),
                   then="printf present > settings")
@@ -124,6 +130,16 @@ class Databases(DeployCase):
                 until(lambda name=name, rows=rows: self.command(
                     "restore", "-from", self.url, "-force", name, self.top / "out.db").returncode == 0
                     and self.rows_in(self.top / "out.db") == rows)
+
+    def test_an_exclusive_one_under_the_name_of_a_deleted_one_reaches_a_replica(self):
+        primary, replica = self.nodes(shares=True)
+        primary.sql("app.db", WAL, CREATE, insert(1))
+        replica.until_rows([1])
+        until(lambda: primary.litefs("delete", "app.db").returncode == 0)
+        until(lambda: not (replica.files / "app.db").exists())
+        self.connection(primary, "PRAGMA locking_mode=EXCLUSIVE", WAL, CREATE, insert(2))
+        replica.until_rows([2])
+        self.assertEqual(replica.lost(), [])
 
     def test_it_keeps_its_owner_and_its_private_folder_in_roots_directory(self):
         def rights(top):

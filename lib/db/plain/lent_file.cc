@@ -89,7 +89,10 @@ Result<bool> LentFile::lock_for_reading(File& file) const {
 // A journal that the last writes have not touched is another connection's, and proves nothing.
 Status LentFile::check_no_open_transaction(const FileInfo& file, bool is_locked) {
   const Result<FileInfo> journal = state_.env.files.info(state_.paths.journal());
-  if (!is_locked && (!journal.ok() || journal.value().mtime_ns + kTruncatedWithinNs < file.mtime_ns))
+  const bool has_shrunk = file.size_bytes < uint64_t{state_.current().size_pages} * state_.control().page_size;
+  const int64_t written_ns = file.mtime_ns - (has_shrunk ? kTruncatedWithinNs : 0);
+  const bool is_compared = file.mtime_ns == std::get<int64_t>(compared_);
+  if (!is_locked && !is_compared && (!journal.ok() || journal.value().mtime_ns < written_ns))
     return Error(ErrorCode::kBusy, "a connection keeps it locked, and has no journal file");
   // The journal of a writer that has only RESERVED is not hot, as that writer has not touched the file yet.
   if ((is_locked && TRY(files_.file->is_locked(kReservedByte, 1))) || !TRY(files_.journal_is_hot_now())) return {};
@@ -134,7 +137,7 @@ Status LentFile::record_difference(const OnDisk& disk, PageSource& source, bool 
   ChangedPages pages;
   pages.page_size = disk.page_size;
   pages.size_after = disk.size_pages;
-  pages.replaces = disk.page_size != state_.control().page_size;
+  pages.replaces = state_.current().size_pages == 0 || disk.page_size != state_.control().page_size;
   pages.doubt = Doubt::kUnseenWrites;
   Bytes page(disk.page_size);
   for (Pgno pgno = 1; pgno <= disk.size_pages; ++pgno) {

@@ -9,6 +9,7 @@
 
 #include "changelog/page_codec.h"
 #include "config/values.h"
+#include "db/state/directories.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
 #include "env/sockets_directory.h"
@@ -131,11 +132,15 @@ Status ChosenDirectory::take() {
 Status ChosenDirectory::take_placed_archive(const std::string& root) {
   const std::string placed = root + "/" + kArchiveName, own = database_path(options_.data_dir, kArchiveName);
   if (!TRY(files_.exists(placed)) || !S_ISREG(TRY(files_.info(placed)).mode)) return {};
-  for (const char* suffix : {"-shm", "-wal"}) {
-    TRY(files_.remove_if_there(own + suffix));
-    if (TRY(files_.exists(placed + suffix))) TRY(files_.rename(placed + suffix, own + suffix));
+  // One that was copied here while the node still ran is a stray.
+  for (const char* suffix : {"", "-wal"}) {
+    if (TRY(files_.exists(own + suffix)) && TRY(files_.info(own + suffix)).mtime_ns > TRY(files_.info(placed)).ctime_ns)
+      return {};
   }
-  TRY(files_.rename(placed, own));
+  for (const char* suffix : {"-shm", "-wal", ""}) {
+    TRY(files_.remove_if_there(own + suffix));
+    if (TRY(files_.exists(placed + suffix))) TRY(move_file(files_, placed + suffix, own + suffix));
+  }
   return files_.sync_directory(directory_of(own));
 }
 

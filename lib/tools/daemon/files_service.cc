@@ -58,7 +58,7 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
     return {};
   const DirectorySurvey survey = TRY(survey_directories(settings_.files, settings_.databases));
   // A package makes empty folders on every machine, so they count as data only beside a database.
-  if (survey.files == 0 && (!survey.has_folders || survey.databases.empty())) return {};
+  if (survey.files == 0 && (!survey.has_empty_folder || survey.databases.empty())) return {};
   env.log.info("storing the application's files").kv("files", survey.files).kv("size", size_text(survey.size_bytes));
   KeeperSettings settings = settings_;
   settings.is_first_data = true;
