@@ -173,7 +173,7 @@ class ExclusiveLocking(Preloaded):
 
     def test_an_open_transaction_that_has_spilled_is_not_copied(self):
         primary, replica = self.pair()
-        for mode, why in ("TRUNCATE", "a transaction is open"), ("MEMORY", "has no journal file"):
+        for mode, why in ("TRUNCATE", "a transaction is open"), ("MEMORY", "no journal file"):
             holder = self.holder(primary, EXCLUSIVE, f"PRAGMA journal_mode={mode}", "PRAGMA cache_size=2")
             if mode == "MEMORY":  # as an earlier connection has left it
                 (journal := primary.mount / "app.db-journal").touch()

@@ -88,15 +88,14 @@ Result<bool> LentFile::lock_for_reading(File& file) const {
 // In a rollback mode. SQLite writes the file only while its journal is hot, and exclusive locking keeps that journal.
 // A journal that the last writes have not touched is another connection's, and proves nothing.
 Status LentFile::check_no_open_transaction(const FileInfo& file, bool is_locked) {
+  // The journal of a writer that has only RESERVED is not hot, as that writer has not touched the file yet.
+  if (!(is_locked && TRY(files_.file->is_locked(kReservedByte, 1))) && TRY(files_.journal_is_hot_now()))
+    return Error(ErrorCode::kBusy, "a transaction is open, or has yet to be rolled back");
+  if (is_locked || file.mtime_ns == std::get<int64_t>(compared_)) return {};
   const Result<FileInfo> journal = state_.env.files.info(state_.paths.journal());
   const bool has_shrunk = file.size_bytes < uint64_t{state_.current().size_pages} * state_.control().page_size;
-  const int64_t written_ns = file.mtime_ns - (has_shrunk ? kTruncatedWithinNs : 0);
-  const bool is_compared = file.mtime_ns == std::get<int64_t>(compared_);
-  if (!is_locked && !is_compared && (!journal.ok() || journal.value().mtime_ns < written_ns))
-    return Error(ErrorCode::kBusy, "a connection keeps it locked, and has no journal file");
-  // The journal of a writer that has only RESERVED is not hot, as that writer has not touched the file yet.
-  if ((is_locked && TRY(files_.file->is_locked(kReservedByte, 1))) || !TRY(files_.journal_is_hot_now())) return {};
-  return Error(ErrorCode::kBusy, "a transaction is open, or has yet to be rolled back");
+  if (journal.ok() && journal.value().mtime_ns >= file.mtime_ns - (has_shrunk ? kTruncatedWithinNs : 0)) return {};
+  return Error(ErrorCode::kBusy, "no journal file shows that its last transaction has ended");
 }
 
 Status LentFile::compare() {
