@@ -31,6 +31,7 @@ class LeftWal(Case):
         self.way = way
         primary, replica = nodes = self.cluster(2)
         primary.write("app.db", WAL, CREATE, "CREATE TABLE filler(x)", "CREATE INDEX by_x ON filler(x)", insert(1))
+        replica.until_rows([1])  # the node has found the file, and follows its WAL
         for row in 2, 5:
             self.spill(primary, row)
             primary.write("app.db", insert(row + 2))
