@@ -13,6 +13,7 @@ from support.cluster import primary_of
 from support.file_tree import tree_of
 from support.files import FilesCase, lost_files
 from support.node import CREATE, LITEFS, insert, new_port, request, until
+from support.sandbox import command
 
 APP = [sys.executable, str(Path(__file__).with_name("app.py").resolve())]
 
@@ -264,6 +265,30 @@ class Coverage(MovingCase):
         expected = [str(self.top / "open"), str(self.top / "uploads")]
         until(lambda: set(expected) <= set(node.status()["uncovered"]["directories"]))
         self.assertEqual(node.status()["uncovered"]["directories"], expected)
+
+    def test_files_outside_that_the_library_does_not_see(self):
+        root, layers = self.top / "root", self.top / "layers"
+        root.mkdir()
+        layers.mkdir()
+        command("mount", "-t", "tmpfs", "none", layers)
+        self.addCleanup(command, "umount", "-l", layers)
+        for name in "image/srv/attachments", "image/srv/once", "changes", "work":
+            (layers / name).mkdir(parents=True)
+        for name in "bin", "lib", "lib64":
+            (layers / "image" / name).symlink_to(f"usr/{name}")
+        command("chown", "-R", "nobody", layers / "image/srv")
+        # The node gets a container's root.
+        shared = *Path("/usr").glob("lib*"), "/usr/bin", "/dev", "/proc", self.top
+        binds = "; ".join(f"mount --mkdir --bind {path} {root}{path}" for path in shared)
+        enter = (f"mount -t overlay none {root} -o lowerdir={layers}/image,upperdir={layers}/changes,"
+                 f"workdir={layers}/work; {binds}; cp {LITEFS} {root}/litefs; shift; exec chroot {root} /litefs \"$@\"")
+        (layers / "image/app").write_text("""
+            cd /srv; sleep 2; echo 1 > once/a
+            for n in $(seq 999); do mkdir attachments/$n; echo 1 > attachments/$n/a; sleep 1; done""")
+        node = self.node(exec="env -u LD_PRELOAD setpriv --reuid 65534 sh /app").use("serve")
+        node.prefix = ["unshare", "--mount", "sh", "-ec", enter, "-"]
+        self.with_files(node).start()
+        self.assertEqual(until(lambda: node.status()["uncovered"]["directories"]), ["/srv/attachments"])
 
     def test_a_database_outside_that_is_open_only_for_a_moment(self):
         path = self.plain_file(CREATE)

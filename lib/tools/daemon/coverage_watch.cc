@@ -15,7 +15,7 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kCoverageLookEvery{1};
-// The looks take at most one part in this many of a processor.
+// The looks and the scan each take at most one part in this many of a processor.
 constexpr int kCoveragePauseFactor = 500;
 // A temporary database is gone by then, and the node has taken a new one in.
 constexpr std::chrono::seconds kUncoveredAfter{3};
@@ -37,6 +37,17 @@ bool is_inherited(const std::filesystem::path& descriptor) {
          std::filesystem::equivalent(descriptor, "/proc/self/fd/" + number, unknown);
 }
 
+// Answers the pause that has to follow. It goes by the processor's time, which a busy machine does not lengthen.
+std::chrono::nanoseconds run_for_pause(const std::function<void()>& work) {
+  timespec before{}, after{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &before);
+  work();
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &after);
+  const std::chrono::nanoseconds cost =
+      std::chrono::seconds(after.tv_sec - before.tv_sec) + std::chrono::nanoseconds(after.tv_nsec - before.tv_nsec);
+  return cost * kCoveragePauseFactor;
+}
+
 }  // namespace
 
 CoverageWatch::CoverageWatch(Node& node, std::vector<Options> nodes)
@@ -52,20 +63,16 @@ CoverageWatch::~CoverageWatch() {
 }
 
 void CoverageWatch::run() {
+  Runtime::TimePoint next_scan;
   for (Runtime::TimePoint next = env_.runtime.now() + kCoverageLookEvery;;) {
     {
       MutexLock lock(mutex_);
       while (!is_stopping_ && env_.runtime.wait_until(stopped_, mutex_, next)) continue;
       if (is_stopping_) return;
     }
-    // By the processor's time, as a busy machine must not put the next look off.
-    timespec before{}, after{};
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &before);
-    look();
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &after);
-    const std::chrono::nanoseconds cost =
-        std::chrono::seconds(after.tv_sec - before.tv_sec) + std::chrono::nanoseconds(after.tv_nsec - before.tv_nsec);
-    next = env_.runtime.now() + std::max<std::chrono::nanoseconds>(kCoverageLookEvery, cost * kCoveragePauseFactor);
+    const std::chrono::nanoseconds pause = run_for_pause([this] { look(); });
+    next = env_.runtime.now() + std::max<std::chrono::nanoseconds>(kCoverageLookEvery, pause);
+    if (env_.runtime.now() >= next_scan) next_scan = env_.runtime.now() + run_for_pause([this] { scan(); });
   }
 }
 
@@ -110,15 +117,14 @@ CoverageWatch::Cover CoverageWatch::cover_of(const std::string& path) const {
 }
 
 // Answers the open databases that are not replicated.
-std::set<std::string> CoverageWatch::look_at_descriptors() {
+std::set<std::string> CoverageWatch::look_at_descriptors(const std::vector<ListedProcess>& processes) {
   namespace fs = std::filesystem;
   std::set<std::string> found, others;
-  if (node_.options().exec.empty()) return found;
   // The node must not ask its own mount anything.
   const fs::path mount = node_.options().fuse_dir;
   std::error_code error;
   const std::string real_mount = mount.empty() ? "" : fs::canonical(mount.parent_path(), error) / mount.filename();
-  for (const ListedProcess& process : descendants()) {
+  for (const ListedProcess& process : processes) {
     if (process.runs_this_program()) continue;
     for (fs::directory_iterator at(process.directory + "/fd", error), end; !error && at != end; at.increment(error)) {
       std::error_code closed;
@@ -149,6 +155,23 @@ bool CoverageWatch::lacks_any_database(Runtime::TimePoint now) {
   return !has_database_ && now - *writes_since_ >= kUncoveredAfter;
 }
 
+// The node may run as the application's user.
+bool CoverageWatch::is_nodes_own(const std::string& directory) const {
+  constexpr std::string_view kDirectoryUrl = "file://";
+  const auto is_it = [&](const std::string& path) {
+    std::error_code unknown;
+    return std::filesystem::equivalent(directory, path, unknown);
+  };
+  return std::ranges::any_of(nodes_, [&](const Options& options) {
+    const std::string& url = options.backup.url;
+    return is_it(options.data_dir) || (url.starts_with(kDirectoryUrl) && is_it(url.substr(kDirectoryUrl.size())));
+  });
+}
+
+void CoverageWatch::scan() {
+  for (const NewFile& file : scan_.step()) outside_.note_found(file);
+}
+
 void CoverageWatch::find_directories(Uncovered& uncovered) {
   uncovered.directories = outside_.look(env_.clock.wall_ms());
   if (uncovered.directories.empty()) return;
@@ -162,7 +185,10 @@ void CoverageWatch::find_directories(Uncovered& uncovered) {
 
 void CoverageWatch::look() {
   const Runtime::TimePoint now = env_.runtime.now();
-  std::set<std::string> open = look_at_descriptors();
+  const std::vector<ListedProcess> processes =
+      node_.options().exec.empty() ? std::vector<ListedProcess>() : descendants();
+  std::set<std::string> open = look_at_descriptors(processes);
+  if (node_.options().program.files.is_on()) scan_.watch_writers(processes);
   open.merge(take_reported_databases());
   for (const std::string& path : open) {
     const Result<FileInfo> info = env_.files.info(path);

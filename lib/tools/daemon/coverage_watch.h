@@ -2,7 +2,7 @@
 //
 // It looks at the descriptors of the processes that the node has started, about once a second. A connection that is
 // open only for moments may escape that for long. So it also tells if the proxy has confirmed writes while there is no
-// database at all. Processes with the preloaded library report their other files themselves.
+// database at all. Processes with the preloaded library report their other files themselves, and a scan finds the rest.
 //
 // Thread rule: one thread. The looks have a thread of their own.
 #pragma once
@@ -45,9 +45,11 @@ class CoverageWatch final : private NodeWatcher {
 
   void run();
   void look();
-  std::set<std::string> look_at_descriptors();
+  void scan();
+  std::set<std::string> look_at_descriptors(const std::vector<ListedProcess>& processes);
   std::set<std::string> take_reported_databases();
   void find_directories(Uncovered& uncovered);
+  bool is_nodes_own(const std::string& directory) const;
   Cover cover_of(const std::string& path) const;
   bool lacks_any_database(Runtime::TimePoint now);
 
@@ -56,6 +58,7 @@ class CoverageWatch final : private NodeWatcher {
   const std::vector<Options> nodes_;
   std::map<std::string, Suspect> suspects_;
   OutsideDirectories outside_{node_.options()};
+  NewFileScan scan_{[this](const std::string& each) { return outside_.is_irrelevant(each) || is_nodes_own(each); }};
   std::vector<std::string> told_directories_;
   std::optional<Runtime::TimePoint> writes_since_;  // without a database
   bool has_database_ = false;

@@ -15,6 +15,7 @@ tools_sources += files(
   'interim_proxy.cc',
   'lifeline.cc',
   'neighbours.cc',
+  'new_file_scan.cc',
   'node_application.cc',
   'node_user.cc',
   'output_relay.cc',

@@ -22,6 +22,7 @@ constexpr size_t kOutsideDirectoriesMax = 20;
 constexpr int64_t kKeptAfterMs = 3000;
 // A look hears of a write so much later at most.
 constexpr int64_t kNoticedWithinMs = 15'000;
+constexpr int64_t kSeparateWritesMs = 3000;
 constexpr int kListedNamesMax = 2000;
 
 bool is_one_of(const std::string& name, std::initializer_list<std::string_view> names) {
@@ -71,6 +72,22 @@ void OutsideDirectories::note_write(const std::string& path) {
   if (is_passing_file(path)) return;
   MutexLock lock(mutex_);
   if (noted_.size() < kNotedWritesMax) noted_.insert(path);
+}
+
+void OutsideDirectories::note_found(const NewFile& file) {
+  const int64_t written_ms = file.written_ns / 1'000'000;
+  if (scanned_.size() == kNotedWritesMax) scanned_.clear();
+  if (!is_kept(file.path, written_ms)) return;
+  const std::string directory = directory_of(file.path);
+  const NewFile& first = scanned_.try_emplace(without_generated_names(directory), file).first->second;
+  if (first.path != file.path && std::abs(first.written_ns / 1'000'000 - written_ms) >= kSeparateWritesMs &&
+      suspects_.size() < kNotedWritesMax)
+    suspects_.emplace(directory, Suspect{fs::path(file.path).filename(), written_ms});
+}
+
+bool OutsideDirectories::is_irrelevant(const std::string& directory) const {
+  return is_for_passing_files(directory) || is_covered(directory) ||
+         std::ranges::any_of(found_, [&](const std::string& top) { return is_inside(directory, top); });
 }
 
 bool OutsideDirectories::is_covered(const std::string& path) const {
@@ -123,7 +140,7 @@ std::vector<std::string> OutsideDirectories::look(int64_t now_ms) {
     // The node must not ask its own mount anything.
     if (!options_.fuse_dir.empty() && is_inside(path, options_.fuse_dir)) continue;
     const std::string directory = fs::canonical(directory_of(path), error);
-    if (!error && suspects_.size() < kNotedWritesMax && !is_for_passing_files(directory) && !is_covered(directory))
+    if (!error && suspects_.size() < kNotedWritesMax && !is_irrelevant(directory))
       suspects_.emplace(directory, Suspect{fs::path(path).filename(), now_ms});
   }
   for (auto at = suspects_.begin(); at != suspects_.end();) {

@@ -1,7 +1,9 @@
 // Finds the directories outside of files.dir in which the application keeps files, from the paths that it is seen to
 // write. Logs, caches and temporary files do not count, nor do files that are gone a few seconds later.
 //
-// Thread rule: note_write() by any thread; look() by one.
+// A file that only a scan has found may be an operator's. So a directory needs two of those, from different times.
+//
+// Thread rule: note_write() by any thread; the rest by one.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +14,7 @@
 
 #include "base/mutex.h"
 #include "config/options.h"
+#include "tools/daemon/new_file_scan.h"
 
 namespace litefs {
 
@@ -22,6 +25,9 @@ class OutsideDirectories {
 
   // `path` is absolute, and may have links. This only notes it.
   void note_write(const std::string& path);
+  void note_found(const NewFile& file);
+  // Whether no file at or below this directory can add to what has been found.
+  bool is_irrelevant(const std::string& directory) const;
   // All that have been found and still exist, without their subdirectories. `now_ms` is the time since 1970.
   std::vector<std::string> look(int64_t now_ms);
 
@@ -38,6 +44,7 @@ class OutsideDirectories {
 
   const Options& options_;
   std::multimap<std::string, Suspect> suspects_;  // by their directory
+  std::map<std::string, NewFile> scanned_;        // the first file of each directory
   std::set<std::string> found_;
   Mutex mutex_;  // a leaf
   std::set<std::string> noted_ GUARDED_BY(mutex_);

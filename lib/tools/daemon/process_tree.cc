@@ -31,16 +31,22 @@ std::string stat_field(const std::string& directory, int number) {
   return field;
 }
 
+// The numbers in the file's line that begins with `label`.
+template <class Number>
+std::vector<Number> numbers_after(const std::string& label, const std::string& path) {
+  std::ifstream file(path);
+  std::vector<Number> found;
+  for (std::string line; found.empty() && std::getline(file, line);) {
+    if (!line.starts_with(label)) continue;
+    std::istringstream numbers(line.substr(label.size()));
+    for (Number number = 0; numbers >> number;) found.push_back(number);
+  }
+  return found;
+}
+
 // A process's pids, from the PID namespace of /proc down to its own.
 std::vector<pid_t> pids_in_namespaces(const std::string& directory) {
-  std::ifstream status(directory + "/status");
-  std::vector<pid_t> pids;
-  for (std::string line; pids.empty() && std::getline(status, line);) {
-    if (!line.starts_with("NSpid:")) continue;
-    std::istringstream numbers(line.substr(line.find(':') + 1));
-    for (pid_t pid = 0; numbers >> pid;) pids.push_back(pid);
-  }
-  return pids;
+  return numbers_after<pid_t>("NSpid:", directory + "/status");
 }
 
 std::vector<std::string> numbered_entries(const std::string& directory) {
@@ -128,6 +134,16 @@ bool ListedProcess::is_halted() const {
   });
 }
 
+std::optional<uint32_t> ListedProcess::user() const {
+  const std::vector<uint32_t> ids = numbers_after<uint32_t>("Uid:", directory + "/status");
+  return ids.empty() ? std::nullopt : std::optional(ids.front());
+}
+
+uint64_t ListedProcess::written_bytes() const {
+  const std::vector<uint64_t> bytes = numbers_after<uint64_t>("write_bytes:", directory + "/io");
+  return bytes.empty() ? 0 : bytes.front();
+}
+
 bool ListedProcess::runs_this_program() const {
   std::error_code unknown;
   return std::filesystem::read_symlink(directory + "/exe", unknown) ==
@@ -142,6 +158,19 @@ std::vector<ListedProcess> descendants(const ChildFilter& accepts) {
 std::vector<ListedProcess> descendants_of_parent() {
   ProcView proc;
   return descendants_of(proc, stat_field("/proc/self", kStatParentField), nullptr);
+}
+
+std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& those) {
+  std::error_code failed;
+  std::set<std::string> known{"/proc/" + std::filesystem::read_symlink("/proc/self", failed).string()};
+  for (const ListedProcess& process : those) known.insert(process.directory);
+  std::vector<ListedProcess> found;
+  for (const std::string& name : numbered_entries("/proc")) {
+    ListedProcess process{.directory = "/proc/" + name};
+    const bool has_program = !std::filesystem::read_symlink(process.directory + "/exe", failed).empty();
+    if (has_program && !known.contains(process.directory)) found.push_back(std::move(process));
+  }
+  return found;
 }
 
 bool kill_descendants(const ChildFilter& accepts) {

@@ -8,7 +8,9 @@
 
 #include <sys/types.h>
 
+#include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,6 +27,10 @@ struct ListedProcess {
   bool has_variable(const std::string& variable) const;
   // Whether it is stopped by a signal, or has ended.
   bool is_halted() const;
+  // Its real user. Nothing: it has ended.
+  std::optional<uint32_t> user() const;
+  // What it and the children that it has reaped have written to disks. Zero if that is not told.
+  uint64_t written_bytes() const;
 };
 
 using ChildFilter = std::function<bool(const ListedProcess&)>;
@@ -33,6 +39,8 @@ using ChildFilter = std::function<bool(const ListedProcess&)>;
 std::vector<ListedProcess> descendants(const ChildFilter& accepts = nullptr);
 // Those of this process's parent, among which this one is.
 std::vector<ListedProcess> descendants_of_parent();
+// The processes that this one may look into, except itself, `those` and the kernel's threads. They have no `pid`.
+std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& those);
 
 // Sends those SIGKILL. False: there was none, not even a zombie.
 bool kill_descendants(const ChildFilter& accepts = nullptr);
