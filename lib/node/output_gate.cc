@@ -230,7 +230,7 @@ Status OutputGate::capture_once(const Scope& scope) {
   };
   std::erase_if(found.unreadable, [&](const auto& file) { return is_asynchronous(file.first); });
   const bool is_mounted = !parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on;
-  if (!is_mounted) TRY(record_removals(name));
+  TRY(record_removals(name));
   // The front end has reopened the evicted ones that were written.
   for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
     if ((!name.empty() && database->name() != name) || is_asynchronous(database->name())) continue;
@@ -255,8 +255,10 @@ Status OutputGate::capture_once(const Scope& scope) {
 
 // The housekeeper would take up to a second for that, and wait until nobody has the file open.
 Status OutputGate::record_removals(const std::string& name) {
+  if (!parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on) return {};  // a mount sees each unlink
+  MutexLock turn(removals_mutex_);
   std::vector<std::shared_ptr<Database>> gone;
-  if (parts_.options.program.serve.is_on) {
+  if (parts_.options.program.serve.is_on && durability_.wants_copies()) {
     std::set<std::string> names;
     {
       MutexLock lock(mutex_);
@@ -265,7 +267,8 @@ Status OutputGate::record_removals(const std::string& name) {
     }
     for (const std::string& each : names) gone.push_back(parts_.store.find(each));
   } else {
-    gone = name.empty() ? parts_.store.open_ones() : std::vector{parts_.store.find(name)};  // nothing tells a VFS
+    // Nothing tells a VFS, or a gate that does not watch.
+    gone = name.empty() ? parts_.store.open_ones() : std::vector{parts_.store.find(name)};
   }
   const auto is_settled = [this](const std::shared_ptr<Database>& database) {
     if (!database || !database->captures() || !database->exists() || database->state() == DatabaseState::kStopped)

@@ -63,6 +63,8 @@ class OutputGate final : private NodeWatcher {
   bool is_clear(Stamp since);
   // kReadOnly: the node has lost its role since the stamp. kTimedOut.
   void wait(Stamp since, Done done, Scope scope);
+  // Records the deletion of this database, or of all, if the front end has seen its file go. kBusy: not yet.
+  Status record_removals(const std::string& name);
 
  private:
   using Positions = std::vector<std::pair<std::string, Position>>;
@@ -82,7 +84,6 @@ class OutputGate final : private NodeWatcher {
   void begin(const std::shared_ptr<Round>& round);
   Result<Positions> capture(const Scope& scope);
   Status capture_once(const Scope& scope);
-  Status record_removals(const std::string& name);
   void list_databases_of_term();
   void forget_backed_up();
   void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms);
@@ -99,6 +100,8 @@ class OutputGate final : private NodeWatcher {
   std::atomic<size_t> unanswered_{0};                               // waits
   // By Clock::monotonic_ns(). Until then is_clear() may go by the last round, which could read all databases.
   std::atomic<int64_t> all_readable_until_ns_{0};
+
+  Mutex removals_mutex_;  // before a database's mutexes. A caller must not overtake one that has taken `changed_`
 
   Mutex mutex_;                     // a leaf
   Epoch epoch_ GUARDED_BY(mutex_);  // of the last term

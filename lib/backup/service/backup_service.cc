@@ -18,6 +18,7 @@
 #include "node/core/node_file.h"
 #include "node/core/watchers.h"
 #include "node/node.h"
+#include "node/output_gate.h"
 #include "node/status/node_role.h"
 
 namespace litefs {
@@ -136,6 +137,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
       FrontEnd* const front_end = node->front_end();
       Status followed = front_end && !node->is_stopping() ? front_end->catch_up_with(wait.name) : Status();
+      if (followed.ok() && !wait.txid && !node->is_stopping()) followed = node->outputs().record_removals(wait.name);
       // A commit that is named by its TXID has been captured.
       Status captured = wait.txid ? Status() : check_captured(node->store(), wait.name);
       if (!captured.ok() && captured.error().code() == ErrorCode::kUnavailable) return captured;
