@@ -121,6 +121,23 @@ class Restores(FilesCase):
         sync(node)
         self.assertEqual(self.rows_in(node.files / "app.db"), [1])
         self.assertEqual([(node.files / name).exists() for name in ("up/a", "later", ARCHIVE)], [True, False, False])
+        self.assertRegex(node.output("kept", "list"), rf"salvaged.*{ARCHIVE}")
+
+    def test_a_sync_covers_the_removal_and_the_renaming_of_databases(self):
+        node = self.with_files(self.backed_up_node(), shares=True).start()
+        for name in "removed.db", "old.db":
+            node.sql(name, CREATE, insert(1))
+        sync(node)
+        for name in "removed.db", "old.db":
+            until(lambda name=name: not (node.files / f"{name}-wal").exists()
+                  or (node.files / f"{name}-wal").stat().st_size == 0)
+        (node.files / "removed.db").unlink()
+        (node.files / "old.db").rename(node.files / "new.db")
+        sync(node)
+        node.kill()
+        self.succeeds(node, "restore", "-all", self.top / "back")
+        self.assertEqual([path.name for path in (self.top / "back").glob("*.db")], ["new.db"])
+        self.assertEqual(self.rows_in(self.top / "back/new.db"), [1])
 
     def test_into_the_cluster_and_back(self):
         primary, replica = nodes = self.started([self.back_up(node) for node in self.nodes(start=False)])

@@ -9,6 +9,7 @@
 
 #include "changelog/page_codec.h"
 #include "config/values.h"
+#include "db/kept/salvaged_files.h"
 #include "db/state/directories.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
@@ -128,7 +129,7 @@ Status ChosenDirectory::take() {
 }
 
 // `litefs restore -all` writes the archive beside the databases. It replaces the node's as they do, and the start then
-// judges it with them.
+// judges it with them. The node's may have files that the backup lacks.
 Status ChosenDirectory::take_placed_archive(const std::string& root) {
   const std::string placed = root + "/" + kArchiveName, own = database_path(options_.data_dir, kArchiveName);
   if (!TRY(files_.exists(placed)) || !S_ISREG(TRY(files_.info(placed)).mode)) return {};
@@ -137,8 +138,12 @@ Status ChosenDirectory::take_placed_archive(const std::string& root) {
     if (TRY(files_.exists(own + suffix)) && TRY(files_.info(own + suffix)).mtime_ns > TRY(files_.info(placed)).ctime_ns)
       return {};
   }
+  TRY(files_.remove_if_there(own + "-shm"));
+  if (TRY(files_.exists(own)) || TRY(files_.exists(own + "-wal"))) {
+    const DatabasePaths paths(options_.data_dir, kArchiveName);
+    TRY(keep_salvaged_files(files_, *system_random(), paths, {own, own + "-wal"}));
+  }
   for (const char* suffix : {"-shm", "-wal", ""}) {
-    TRY(files_.remove_if_there(own + suffix));
     if (TRY(files_.exists(placed + suffix))) TRY(move_file(files_, placed + suffix, own + suffix));
   }
   return files_.sync_directory(directory_of(own));

@@ -75,7 +75,7 @@ Status DaemonNode::start(const Start& how) {
 
 Status DaemonNode::start_in_directory(const Start& how) {
   databases_.path = databases_dir(options_.data_dir);
-  make_keeper();
+  TRY(make_keeper());
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
                                         .run_command = std::bind_front(run_by_process, options_.data_dir),
                                         .runs_proxy = true,
@@ -106,17 +106,18 @@ Status DaemonNode::start_in_directory(const Start& how) {
   return {};
 }
 
-void DaemonNode::make_keeper() {
-  if (!options_.program.files.is_on()) return;
+Status DaemonNode::make_keeper() {
+  if (!options_.program.files.is_on()) return {};
   ServeOptions& serve = options_.program.serve;
   // Once there is an archive, a SQLite file that the node does not know may have come out of it.
-  const auto is_there = [this](const std::string& path) { return files_->info(path).ok(); };
-  const bool has_had_archive = is_there(database_path(options_.data_dir, kArchiveName)) ||
-                               (has_archive_apart(options_.data_dir) && is_there(serve.dir + "/" + kMarkerName));
+  const bool has_had_archive =
+      TRY(files_->exists(database_path(options_.data_dir, kArchiveName))) ||
+      (has_archive_apart(options_.data_dir) && TRY(files_->exists(serve.dir + "/" + kMarkerName)));
   if (serve.choice.finds_by_use && (displaced_from_ || !has_had_archive))
     serve.choice.found = guess_databases(serve.dir, serve.choice);
   keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
   env_.keeper = keeper_.get();
+  return {};
 }
 
 // One node of a process speaks for all.

@@ -67,7 +67,7 @@ class DaemonNode {
 
  private:
   Status start_in_directory(const Start& how);
-  void make_keeper();
+  Status make_keeper();
   void watch_coverage();
   Status put_copied_state_aside();
   void begin_anew();
