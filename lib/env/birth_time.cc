@@ -10,9 +10,9 @@
 
 namespace litefs {
 
-int64_t birth_time_ns(const File& file) {
+int64_t birth_time_ns(int descriptor) {
   struct statx found = {};
-  if (statx(file.fd(), "", AT_EMPTY_PATH, STATX_BTIME, &found) != 0 || (found.stx_mask & STATX_BTIME) == 0) return 0;
+  if (statx(descriptor, "", AT_EMPTY_PATH, STATX_BTIME, &found) != 0 || (found.stx_mask & STATX_BTIME) == 0) return 0;
   return found.stx_btime.tv_sec * 1'000'000'000 + found.stx_btime.tv_nsec;
 }
 

@@ -11,7 +11,8 @@
 namespace litefs {
 
 // In nanoseconds since 1970; 0 where the file system does not tell.
-int64_t birth_time_ns(const File& file);
+int64_t birth_time_ns(int descriptor);
+inline int64_t birth_time_ns(const File& file) { return birth_time_ns(file.fd()); }
 // The kernel takes a file's times from a coarse clock, so a write with this time may have come so much later.
 int64_t file_time_error_ns(int64_t time_ns);
 // On overlayfs the first write makes a file of a lower layer anew, with the directories above it.

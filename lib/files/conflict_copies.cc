@@ -22,9 +22,7 @@ std::optional<Place> ConflictCopies::make_place(const std::string& path, uint64_
   const FileTree::Root& root = *tree_.root_of(path);
   const std::string top = root.key + "/" + kConflictsName;
   last_ms_ = std::max(system_clock()->wall_ms(), last_ms_ + 1);
-  std::string time = rfc3339_text(last_ms_);
-  std::ranges::replace(time, ':', '-');
-  const std::string copy = top + "/" + time + path.substr(root.key.size());
+  const std::string copy = top + "/" + time_as_file_name(last_ms_) + path.substr(root.key.size());
   if (is_named_as_log(path) || is_at_or_below(path, top) || copy.size() > kEntryPathBytesMax ||
       count_ == kConflictCopiesMax || size_bytes_ + size_bytes > kConflictBytesMax)
     return std::nullopt;

@@ -1,23 +1,12 @@
 #include "files/database_attributes.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
-
 #include <cerrno>
 #include <utility>
 
+#include "env/birth_time.h"
 #include "files/attributes.h"
 
 namespace litefs {
-namespace {
-
-bool is_born_after(int file, int64_t time_ns) {
-  struct statx info = {};
-  return statx(file, "", AT_EMPTY_PATH, STATX_BTIME, &info) == 0 && (info.stx_mask & STATX_BTIME) != 0 &&
-         info.stx_btime.tv_sec * 1'000'000'000 + info.stx_btime.tv_nsec >= time_ns;
-}
-
-}  // namespace
 
 Result<Descriptor> DatabaseAttributes::open_database(const std::string& path, const Place& place) const {
   if (parts_.tree.use_of(path) == FileTree::Use::kOrdinary) return errno_error(ENOENT, "read " + place.shown());
@@ -70,7 +59,9 @@ bool DatabaseAttributes::find_news() {
       const Place place = TRY(parts_.tree.place(path));
       const Descriptor file = TRY(open_database(path, place));
       std::string found = TRY(read_extended_attributes(file.get(), place));
-      if (!found.empty() || stored == stored_.end() || !is_born_after(file.get(), restored_from_ns)) return found;
+      const int64_t birth_ns = birth_time_ns(file.get());
+      const bool is_restored = birth_ns != 0 && birth_ns >= restored_from_ns;
+      if (!found.empty() || stored == stored_.end() || !is_restored) return found;
       restored.insert(path);
       return stored->second;
     };

@@ -45,8 +45,7 @@ Result<Place> LostFiles::free_place(const std::string& path) {
   for (bool is_new = now_ms - batch_ms_ > kBatchMaxMs;; is_new = true) {
     if (is_new) {
       batch_ms_ = std::max(now_ms, batch_ms_ + 1);
-      batch_ = rfc3339_text(batch_ms_);
-      std::ranges::replace(batch_, ':', '-');
+      batch_ = time_as_file_name(batch_ms_);
     }
     const std::string name = batch_ + "/" + (path.starts_with("./") ? path.substr(2) : path);
     Result<Place> place = Place::find(top.get(), name, top_ + "/" + name, true);

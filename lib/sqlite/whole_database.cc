@@ -15,6 +15,15 @@ Status check_whole(const DatabaseHeader& header, uint64_t file_bytes) {
                "only " + std::to_string(file_bytes) + " of its " + std::to_string(whole_bytes) + " bytes are there");
 }
 
+Result<std::optional<DatabaseHeader>> header_if_whole(File& file) {
+  uint8_t first[kDatabaseHeaderBytes];
+  const Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, TRY(file.read_at(0, first))));
+  const uint64_t size_bytes = TRY(file.info()).size_bytes;
+  const bool is_whole =
+      header.ok() && header.value().effective_size(size_bytes) <= size_bytes / header.value().page_size;
+  return is_whole ? std::optional(header.value()) : std::nullopt;
+}
+
 Status check_size_is_possible(const std::string& path, Pgno size_pages, uint64_t present_pages) {
   if (size_pages <= present_pages + kAbsentPagesMax) return {};
   return Error(ErrorCode::kCorrupt, path + " is damaged: it names a size of " + std::to_string(size_pages) +

@@ -36,17 +36,16 @@ Status add_sqlite_files(FileSystem& files, const Options& options, const std::st
   if (!entries.ok()) {
     return !directory.empty() && entries.error().code() == ErrorCode::kReadOnly ? Status() : entries.error();
   }
-  if (directory.empty() && has_archive_apart(options.data_dir) &&
-      std::ranges::count(entries.value(), kArchiveName) == 0)
+  const bool is_archive_apart = directory.empty() && has_archive_apart(options.data_dir);
+  if (is_archive_apart && std::ranges::count(entries.value(), kArchiveName) == 0)
     entries.value().emplace_back(kArchiveName);
   const auto exists = [&](const std::string& name) { return may_be_sqlites_companion(files, root + name); };
   for (const std::string& entry : entries.value()) {
     const std::string name = directory + entry;
     const bool may_enter = choice.may_contain(name), is_chosen = choice.adopts(name, exists);
     if (!check_database_name(name).ok() || !(may_enter || is_chosen)) continue;
-    const std::string path = name == kArchiveName && has_archive_apart(options.data_dir)
-                                 ? database_path(options.data_dir, name)
-                                 : root + name;
+    const std::string path =
+        name == kArchiveName && is_archive_apart ? database_path(options.data_dir, name) : root + name;
     const Result<FileInfo> info = files.info(path);
     if (info.ok() && S_ISDIR(info.value().mode) && may_enter) TRY(add_sqlite_files(files, options, name + "/", names));
     if (!info.ok() || !S_ISREG(info.value().mode) || !is_chosen) continue;
@@ -172,11 +171,7 @@ Result<TreeState> check_file_trees(FileSystem& files, const std::string& path, b
 Result<bool> is_whole_database(FileSystem& files, const std::string& path, bool with_wal) {
   TRY(check_no_hot_journal(files, path));
   if (with_wal && TRY(read_committed_frames(files, path + "-wal")).size_pages != 0) return true;
-  const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
-  uint8_t first[kDatabaseHeaderBytes];
-  const Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, TRY(file->read_at(0, first))));
-  const uint64_t size_bytes = TRY(file->info()).size_bytes;
-  return header.ok() && header.value().effective_size(size_bytes) <= size_bytes / header.value().page_size;
+  return TRY(header_if_whole(*TRY(files.open(path, OpenMode::kReadOnly)))).has_value();
 }
 
 }  // namespace litefs

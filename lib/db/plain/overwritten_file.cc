@@ -22,16 +22,6 @@ constexpr std::chrono::microseconds kWriterPause{20};
 // A stray write may cross the border between two pages.
 constexpr Pgno kStrayPagesMax = 2;
 
-// Nothing: the file is no database, or lacks pages.
-Result<std::optional<DatabaseHeader>> header_if_whole(File& file) {
-  uint8_t first[kDatabaseHeaderBytes];
-  const Result<DatabaseHeader> header = DatabaseHeader::parse(ByteView(first, TRY(file.read_at(0, first))));
-  const uint64_t size_bytes = TRY(file.info()).size_bytes;
-  const bool is_whole =
-      header.ok() && header.value().effective_size(size_bytes) <= size_bytes / header.value().page_size;
-  return is_whole ? std::optional(header.value()) : std::nullopt;
-}
-
 }  // namespace
 
 Result<std::unique_ptr<OverwrittenFile>> OverwrittenFile::lock(CommittedState& state, const FileInfo& as_left) {
