@@ -293,6 +293,8 @@ class FilesAndFeed(ReleaseCase):
         until(lambda: follower.catch_up(old))
         for row, (primary, replica) in enumerate(((old, new), (new, old))):
             make_primary(primary)
+            # Until its keeper leads too, a static primary puts a new file aside, as a replica does.
+            until(lambda: primary.request("/readyz").status == 200)
             primary.sql("app.db", insert(row))
             (primary.directory / "files" / primary.name).write_text("uploaded")
             until(lambda: tree_of(replica.directory / "files") == tree_of(primary.directory / "files"))

@@ -14,11 +14,12 @@ import sqlite3
 import struct
 import subprocess
 import sys
+from pathlib import Path
 
 from support import sandbox
 from support.case import Case, main
 from support.cluster import QUORUM, write
-from support.node import state_of, until
+from support.node import Node, state_of, until
 
 ROWS = "SELECT x FROM t ORDER BY x"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
@@ -38,8 +39,22 @@ print(sqlite3.connect("file:app.db?vfs=litefs", uri=True).execute("{ROWS}").fetc
 """
 
 
+class PoolNode(Node):
+    def kill(self):
+        """A container would outlive a killed `unshare` for a moment. Its first process ends after all its others."""
+        pid = self.process.pid
+        is_contained = self.prefix[:len(IN_A_CONTAINER)] == IN_A_CONTAINER and self.process.poll() is None
+        if is_contained and (first := Path(f"/proc/{pid}/task/{pid}/children").read_text()):
+            os.kill(int(first), signal.SIGKILL)
+            self.end()
+        else:
+            super().kill()
+
+
 class Pools(Case):
     """Python raises OperationalError for all but damage, which is a DatabaseError."""
+
+    node_class = PoolNode
 
     def setUp(self):
         self.connections = []
@@ -265,7 +280,8 @@ class Pools(Case):
                 users.unlink()
         nodes = self.cluster(2)
         self.writer_is_waited_for(nodes, forget_users)
-        self.assertIn("cannot see may be writing", str(state_of(nodes[0], "app.db")))
+        # A commit in the midst of the node's look gives it another reason to wait, for a few seconds.
+        until(lambda: "cannot see may be writing" in str(state_of(nodes[0], "app.db")))
         for connection in self.connections:
             connection.close()
         self.check_commit_is_kept(nodes)
