@@ -13,6 +13,7 @@ import time
 from pathlib import Path
 
 from support.backed_up import BackupCase
+from support.host import kill_families
 from support.network import in_thread
 from support.node import Node, new_port, request, until, watched
 
@@ -73,6 +74,9 @@ class Container(Node):
         return [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
 
     def signal_all(self, number):
+        if number == signal.SIGKILL:  # an application that outlives its node gets SIGTERM, and closes its database
+            kill_families(self.process.pid)
+            return
         for pid in self.processes():
             os.kill(pid, number)
 

@@ -187,7 +187,8 @@ class Operations(FilesCase):
         primary, replica = nodes = self.nodes(shares=True)
         self.put([primary], "upload", b"1")
         self.until_alike(primary, replica)
-        self.assertEqual([sorted(os.listdir(node.files)) for node in nodes], [[".litefs-dir", "upload"]] * 2)
+        # A replica marks its directory after it has placed the files.
+        until(lambda: [sorted(os.listdir(node.files)) for node in nodes] == [[".litefs-dir", "upload"]] * 2)
         replica.stop()
         for path in (replica.data / "archive").iterdir():  # to where release 0.4.0 has put it
             path.rename(replica.files / path.name)
@@ -392,7 +393,7 @@ class AmongDatabases(FilesCase):
                 db.execute(WAL), db.execute(CREATE), db.execute(insert(-row))
                 until(lambda row=row: replica.names() == [ARCHIVE, f"{row}/site.db"])
                 db.execute(insert(row))
-        until(lambda: len(self.rows_in(replica.files / "8/site.db")) == 16)
+        replica.until_rows([*range(-8, 0), *range(1, 9)], "8/site.db")
 
     def test_a_database_in_roots_directory_keeps_its_owner(self):
         primary, replica = self.nodes(shares=True)

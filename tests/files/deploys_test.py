@@ -7,7 +7,7 @@ import subprocess
 
 from support.case import main
 from support.files import FilesCase
-from support.node import CREATE, WAL, insert, new_port, until
+from support.node import CREATE, LIMIT_S, WAL, insert, new_port, until
 
 
 class DeployCase(FilesCase):
@@ -122,7 +122,8 @@ class Databases(DeployCase):
         modes = {"truncate.db": ["journal_mode=TRUNCATE"], "exclusive.db": ["locking_mode=EXCLUSIVE"],
                  "exclusive-wal.db": ["locking_mode=EXCLUSIVE", "journal_mode=WAL"]}
         for name, pragmas in modes.items():
-            connection = self.enterContext(contextlib.closing(sqlite3.connect(directory / name, isolation_level=None)))
+            connection = sqlite3.connect(directory / name, isolation_level=None, timeout=LIMIT_S)
+            self.enterContext(contextlib.closing(connection))
             for statement in *(f"PRAGMA {pragma}" for pragma in pragmas), CREATE:
                 connection.execute(statement)
             for rows in [1], [1, 2]:

@@ -120,7 +120,7 @@ class Starts(FilesCase):
             if is_killed:
                 primary.start()
             until(lambda locks=locks: not any(map(Path.exists, locks)))
-            primary, replica = replica, self.until_ready(primary)
+            primary, replica = self.until_ready(replica), self.until_ready(primary)
 
     def test_a_power_cut_that_has_emptied_and_taken_files(self):
         primary, replica = self.filled()
@@ -256,7 +256,14 @@ class Running(FilesCase):
                            shell=True, cwd=node.directory, check=True)
         self.sync(primary)
         self.assertIn("key.bak: Permission denied", files_of(primary)["warning"])
-        self.succeeds(replica, "promote")
+
+        def is_promoted():
+            """A handoff has a time limit, which a busy machine may pass."""
+            done = replica.litefs("promote")
+            self.assertNotRegex(done.stderr, "key.bak|dumps|Permission denied")
+            return done.returncode == 0
+
+        until(is_promoted)
         self.sync(self.until_ready(replica))
 
     def test_the_disk_of_the_archive_is_full(self):

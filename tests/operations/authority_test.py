@@ -52,7 +52,7 @@ class FirstStart(AuthorityCase):
             node.until_rows([1])
         self.assertEqual(primary_of(nodes).status()["cluster_id"][:8], ID[:8])
         self.assertIn("leads because it has", primary_of(nodes).litefs("status").stdout)
-        self.assertIn("first-data is still set", primary_of(nodes).litefs("doctor").stdout)
+        until(lambda: "first-data is still set" in primary_of(nodes).litefs("doctor").stdout)
 
     def test_the_files_of_the_named_node_win(self):
         nodes = self.three("the first")
@@ -416,6 +416,17 @@ class StaticReturn(AuthorityCase):
         first.kill()
         first.start().write("app.db", insert(3))
 
+    def is_stuck_in_handoff(self, node):
+        """False if the handoff has ended sooner, as it does when the successor is slow."""
+        def is_stuck():
+            return "cannot take its lease back" in node.status().get("detail", "")
+
+        handoff = node.spawn([node.program, "handoff", "-data", node.data])
+        until(lambda: is_stuck() or handoff.poll() is not None)
+        handoff.kill()
+        handoff.wait()
+        return is_stuck()
+
     def test_a_handoff_that_cannot_be_stored_is_taken_back_unless_a_successor_was_forced(self):
         for is_forced in False, True:
             first, second = self.noted_pair()
@@ -423,10 +434,7 @@ class StaticReturn(AuthorityCase):
             epoch = first.status()["epoch"]
             (first.data / "node").unlink()
             (first.data / "node").mkdir()
-            handoff = first.spawn([first.program, "handoff", "-data", first.data])
-            self.until_told([first], "cannot take its lease back")
-            handoff.kill()
-            handoff.wait()
+            until(lambda node=first: self.is_stuck_in_handoff(node))
             if is_forced:
                 self.succeeds(second, "promote", "--force")
             (first.data / "node").rmdir()

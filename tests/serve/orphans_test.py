@@ -30,6 +30,17 @@ def standing_still(node):
         node.process.send_signal(signal.SIGCONT)
 
 
+def freeze_without_write_lock(node):
+    """A node whose checkpoint meets a reader takes that lock again and again, for a moment."""
+    def attempt():
+        node.freeze()
+        with contextlib.suppress(sqlite3.OperationalError):
+            node.sql("app.db", "PRAGMA busy_timeout=0", "BEGIN IMMEDIATE", "ROLLBACK")
+            return True
+        return node.process.send_signal(signal.SIGCONT)
+    until(attempt)
+
+
 def is_checkpointed(node):
     """Whether the WAL has frames, and the file all of them. Another process reads the index, to keep our locks."""
     index = subprocess.check_output(["head", "-c100", node.mount / "app.db-shm"])
@@ -141,7 +152,7 @@ class Mixed(ServeCase):
             reader = self.connection(primary, "BEGIN", ROWS)  # prevents checkpoints
         primary.sql("app.db", insert(2))
         replica.until_rows([1, 2])
-        primary.freeze()
+        freeze_without_write_lock(primary)
         reader.close()
         os.rename(self.plain_file(WAL, CREATE, insert(7)), primary.mount / "app.db")
         primary.sql("app.db", insert(8))
@@ -150,6 +161,8 @@ class Mixed(ServeCase):
 
     def test_no_sync_confirms_it_and_the_next_start_takes_the_replicas_copy(self):
         primary, replica = self.pair(durability={"replicas": 1, "at": "response"})
+        # A start waits only for a replica that the primary has noted.
+        until(lambda: all(f"\n{key} " in (primary.data / "node").read_text() for key in ("replica", "follower")))
         self.mix_with_captured_commit(primary, replica)
         self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
         primary.kill()

@@ -121,7 +121,7 @@ class Databases(KeptCase):
         with open(old.data / "db/app.db", "r+b") as file:
             file.write(b"no header" * 12)
         (old.data / "db/app.db-wal").unlink(missing_ok=True)
-        old.start()
+        old.start().until_logged("its files are put aside")
         # The change log is kept apart from the file.
         file, = (old.data / "meta/app.db/lost").glob("files-*/app.db")
         salvaged, = (copy for copy in kept(old) if copy["path"] == str(file.parent))
