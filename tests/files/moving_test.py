@@ -258,13 +258,12 @@ class Coverage(MovingCase):
             (self.top / name).parent.mkdir(parents=True, exist_ok=True)
         writes = "; ".join(f"echo 1 > {name}" for name in names if name != "open/store")
         # The library sees the shell's writes, and only a look at the descriptors finds those of the last program.
-        script = (f"cd {self.top}; {writes}; rm gone/a; echo 1 > app/a; "
+        script = (f"cd {self.top}; {writes}; rm -r gone; echo 1 > app/a; "
                   "exec env -u LD_PRELOAD sh -c \"exec 7> open/store; echo 1 >&7; exec sleep infinity\"")
         node = self.node(application={"local-files": [str(self.top / "local")]}, exec=f"sh -c '{script}'")
         node.use("serve").configure(files={"dir": str(self.top / "app")}).start()
         expected = [str(self.top / "open"), str(self.top / "uploads")]
-        until(lambda: set(expected) <= set(node.status()["uncovered"]["directories"]))
-        self.assertEqual(node.status()["uncovered"]["directories"], expected)
+        until(lambda: node.status()["uncovered"]["directories"] == expected)
 
     def test_files_outside_that_the_library_does_not_see(self):
         root, layers = self.top / "root", self.top / "layers"
@@ -284,7 +283,8 @@ class Coverage(MovingCase):
                  f"workdir={layers}/work; {binds}; cp {LITEFS} {root}/litefs; shift; exec chroot {root} /litefs \"$@\"")
         (layers / "image/app").write_text("""
             cd /srv; sleep 2; echo 1 > once/a
-            for n in $(seq 999); do mkdir attachments/$n; echo 1 > attachments/$n/a; sleep 1; done""")
+            for n in $(seq 999); do mkdir attachments/$n; echo 1 > attachments/$n/a
+            echo 1 > app.log.$n; sleep 1; done""")
         node = self.node(exec="env -u LD_PRELOAD setpriv --reuid 65534 sh /app").use("serve")
         node.prefix = ["unshare", "--mount", "sh", "-ec", enter, "-"]
         self.with_files(node).start()

@@ -141,7 +141,7 @@ Status ChosenDirectory::take_placed_archive(const std::string& root) {
   TRY(files_.remove_if_there(own + "-shm"));
   if (TRY(files_.exists(own)) || TRY(files_.exists(own + "-wal"))) {
     const DatabasePaths paths(options_.data_dir, kArchiveName);
-    TRY(keep_salvaged_files(files_, *system_random(), paths, {own, own + "-wal"}));
+    kept_archive_ = TRY(keep_salvaged_files(files_, *system_random(), paths, {own, own + "-wal"}));
   }
   for (const char* suffix : {"-shm", "-wal", ""}) {
     if (TRY(files_.exists(placed + suffix))) TRY(move_file(files_, placed + suffix, own + suffix));

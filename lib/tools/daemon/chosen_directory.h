@@ -33,6 +33,8 @@ class ChosenDirectory {
   bool is_taken();
   // Makes the directory and the link, and holds the lock from then on. kBusy: is_taken().
   Status take();
+  // Where take() has put the node's archive, because a restore has brought another. Empty: it has not.
+  const std::string& kept_archive() const { return kept_archive_; }
 
   bool has_sockets_dir() const { return !sockets_dir_.empty(); }
   // Makes the directory in memory again if it has vanished (env/sockets_directory.h).
@@ -59,6 +61,7 @@ class ChosenDirectory {
   std::string sockets_dir_;  // empty: the sockets are in the data directory
   std::unique_ptr<File> sockets_lock_;
   std::string root_;  // that the link beside the sockets leads to
+  std::string kept_archive_;
   bool lacks_sockets_dir_ = false;
 };
 

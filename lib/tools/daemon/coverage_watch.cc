@@ -15,7 +15,7 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kCoverageLookEvery{1};
-// The looks and the scan each take at most one part in this many of a processor.
+// The looks, the scan and its watch of writers each take at most one part in this many of a processor.
 constexpr int kCoveragePauseFactor = 500;
 // A temporary database is gone by then, and the node has taken a new one in.
 constexpr std::chrono::seconds kUncoveredAfter{3};
@@ -63,7 +63,10 @@ CoverageWatch::~CoverageWatch() {
 }
 
 void CoverageWatch::run() {
-  Runtime::TimePoint next_scan;
+  Runtime::TimePoint next_watch, next_scan;
+  const auto run_if_due = [this](Runtime::TimePoint& due, const std::function<void()>& work) {
+    if (env_.runtime.now() >= due) due = env_.runtime.now() + run_for_pause(work);
+  };
   for (Runtime::TimePoint next = env_.runtime.now() + kCoverageLookEvery;;) {
     {
       MutexLock lock(mutex_);
@@ -72,7 +75,11 @@ void CoverageWatch::run() {
     }
     const std::chrono::nanoseconds pause = run_for_pause([this] { look(); });
     next = env_.runtime.now() + std::max<std::chrono::nanoseconds>(kCoverageLookEvery, pause);
-    if (env_.runtime.now() >= next_scan) next_scan = env_.runtime.now() + run_for_pause([this] { scan(); });
+    if (!node_.options().program.files.is_on() || node_.options().exec.empty()) continue;
+    run_if_due(next_watch, [this] { scan_.watch_writers(); });
+    run_if_due(next_scan, [this] {
+      for (const NewFile& file : scan_.step()) outside_.note_found(file);
+    });
   }
 }
 
@@ -117,14 +124,15 @@ CoverageWatch::Cover CoverageWatch::cover_of(const std::string& path) const {
 }
 
 // Answers the open databases that are not replicated.
-std::set<std::string> CoverageWatch::look_at_descriptors(const std::vector<ListedProcess>& processes) {
+std::set<std::string> CoverageWatch::look_at_descriptors() {
   namespace fs = std::filesystem;
   std::set<std::string> found, others;
+  if (node_.options().exec.empty()) return found;
   // The node must not ask its own mount anything.
   const fs::path mount = node_.options().fuse_dir;
   std::error_code error;
   const std::string real_mount = mount.empty() ? "" : fs::canonical(mount.parent_path(), error) / mount.filename();
-  for (const ListedProcess& process : processes) {
+  for (const ListedProcess& process : descendants()) {
     if (process.runs_this_program()) continue;
     for (fs::directory_iterator at(process.directory + "/fd", error), end; !error && at != end; at.increment(error)) {
       std::error_code closed;
@@ -155,23 +163,6 @@ bool CoverageWatch::lacks_any_database(Runtime::TimePoint now) {
   return !has_database_ && now - *writes_since_ >= kUncoveredAfter;
 }
 
-// The node may run as the application's user.
-bool CoverageWatch::is_nodes_own(const std::string& directory) const {
-  constexpr std::string_view kDirectoryUrl = "file://";
-  const auto is_it = [&](const std::string& path) {
-    std::error_code unknown;
-    return std::filesystem::equivalent(directory, path, unknown);
-  };
-  return std::ranges::any_of(nodes_, [&](const Options& options) {
-    const std::string& url = options.backup.url;
-    return is_it(options.data_dir) || (url.starts_with(kDirectoryUrl) && is_it(url.substr(kDirectoryUrl.size())));
-  });
-}
-
-void CoverageWatch::scan() {
-  for (const NewFile& file : scan_.step()) outside_.note_found(file);
-}
-
 void CoverageWatch::find_directories(Uncovered& uncovered) {
   uncovered.directories = outside_.look(env_.clock.wall_ms());
   if (uncovered.directories.empty()) return;
@@ -185,10 +176,7 @@ void CoverageWatch::find_directories(Uncovered& uncovered) {
 
 void CoverageWatch::look() {
   const Runtime::TimePoint now = env_.runtime.now();
-  const std::vector<ListedProcess> processes =
-      node_.options().exec.empty() ? std::vector<ListedProcess>() : descendants();
-  std::set<std::string> open = look_at_descriptors(processes);
-  if (node_.options().program.files.is_on()) scan_.watch_writers(processes);
+  std::set<std::string> open = look_at_descriptors();
   open.merge(take_reported_databases());
   for (const std::string& path : open) {
     const Result<FileInfo> info = env_.files.info(path);

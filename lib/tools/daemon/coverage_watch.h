@@ -45,11 +45,9 @@ class CoverageWatch final : private NodeWatcher {
 
   void run();
   void look();
-  void scan();
-  std::set<std::string> look_at_descriptors(const std::vector<ListedProcess>& processes);
+  std::set<std::string> look_at_descriptors();
   std::set<std::string> take_reported_databases();
   void find_directories(Uncovered& uncovered);
-  bool is_nodes_own(const std::string& directory) const;
   Cover cover_of(const std::string& path) const;
   bool lacks_any_database(Runtime::TimePoint now);
 
@@ -58,7 +56,8 @@ class CoverageWatch final : private NodeWatcher {
   const std::vector<Options> nodes_;
   std::map<std::string, Suspect> suspects_;
   OutsideDirectories outside_{node_.options()};
-  NewFileScan scan_{[this](const std::string& each) { return outside_.is_irrelevant(each) || is_nodes_own(each); }};
+  NewFileScan scan_{node_.options().program.files,
+                    [this](const std::string& directory) { return outside_.is_irrelevant(directory); }};
   std::vector<std::string> told_directories_;
   std::optional<Runtime::TimePoint> writes_since_;  // without a database
   bool has_database_ = false;

@@ -48,6 +48,15 @@ bool is_serving_elsewhere(const std::string& data_dir) {
   return are_out_of_reach && files->info(data_dir + "/.role").ok() && !is_restoring(*files, data_dir);
 }
 
+// Some entrypoints seed a volume only if they find it empty.
+bool has_only_nodes_files(const Options& options) {
+  if (!is_data_dir_among_databases(options)) return false;
+  const Result<std::vector<std::string>> names = posix_file_system()->list(options.program.serve.dir);
+  return names.ok() && std::ranges::all_of(names.value(), [&](const std::string& name) {
+           return name.starts_with(".litefs") || options.data_dir.ends_with("/" + name);
+         });
+}
+
 // Wakes the main thread at intervals.
 class Ticker {
  public:
@@ -234,6 +243,11 @@ class Daemon {
       if (waits && !options_.exec.empty() && !node.catalog().wait_readable(kReadableMax))
         log_.warning("starting the application before every database can be read");
       if (FrontEnd* front_end = node.front_end()) front_end->before_exec();
+      if (!options_.exec.empty() && has_only_nodes_files(node.options())) {
+        log_.info("the directory is empty but for the node's files; an entrypoint that tests for that must skip them")
+            .kv("directory", node.options().program.serve.dir)
+            .kv("data.dir", node.options().data_dir);
+      }
       supervision.candidate = node.options().candidate || node.is_primary();
     }
     if (config_.is_once()) return 0;

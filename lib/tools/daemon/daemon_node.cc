@@ -62,6 +62,10 @@ Status DaemonNode::start(const Start& how) {
   const std::string own_file = options_.data_dir + "/" + kChosenName;
   if (displaced_from_) TRY(put_copied_state_aside());
   Status started = take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); });
+  if (const std::string& kept = directory_->kept_archive(); !kept.empty()) {
+    env_.log.warning("a restored archive of the files replaces this node's; 'litefs kept remove' frees its room")
+        .kv("kept", kept);
+  }
   const Result<FileInfo> before = files_->info(own_file);
   if (started.ok()) started = start_in_directory(how);
   if (started.ok()) displaced_from_.reset();

@@ -7,9 +7,11 @@
 #include <filesystem>
 #include <utility>
 
+#include "config/options.h"
 #include "env/birth_time.h"
 #include "env/process.h"
-#include "files/place.h"
+#include "files/file_tree.h"
+#include "tools/daemon/process_tree.h"
 
 namespace litefs {
 namespace {
@@ -19,9 +21,9 @@ constexpr size_t kPendingDirectoriesMax = 100'000;
 constexpr int kFilesPerDirectoryMax = 2000;
 constexpr const char* kFirstPidNamespaceName = "pid:[4026531836]";
 
-bool sees_all_writers() {
+bool has_overlay_root() {
   const Result<std::unique_ptr<File>> root = posix_file_system()->open("/", OpenMode::kReadOnly);
-  return pid_namespace() == kFirstPidNamespaceName || (root.ok() && is_on_overlay(*root.value()));
+  return root.ok() && is_on_overlay(*root.value());
 }
 
 bool is_for_programs(const std::filesystem::path& directory) {
@@ -39,30 +41,41 @@ int64_t modified_ns(const struct statx& status) {
   return status.stx_mtime.tv_sec * 1'000'000'000 + status.stx_mtime.tv_nsec;
 }
 
-// File systems without a block device have the major number 0.
-bool is_on_same_or_local_disk(const struct statx& child, const struct statx& parent) {
-  return child.stx_dev_major != 0 || (parent.stx_dev_major == 0 && child.stx_dev_minor == parent.stx_dev_minor);
+// A files.dir, a data directory or a backup. Their content tells, as they may have further paths.
+bool is_kept_by_a_node(const std::string& directory) {
+  const auto has = [&](const char* name) {
+    struct statx status = {};
+    return read_cached_status((directory + "/" + name).c_str(), status);
+  };
+  return has(kMarkerName) || (has("meta") && has("lock")) || (has("format") && has("data"));
 }
 
 }  // namespace
 
-NewFileScan::NewFileScan(Skips skips)
-    : skips_(std::move(skips)), sees_all_writers_(sees_all_writers()), since_ns_(file_clock_ns()) {}
+NewFileScan::NewFileScan(const FilesOptions& options, Skips skips)
+    : options_(options),
+      skips_(std::move(skips)),
+      sees_all_processes_(pid_namespace() == kFirstPidNamespaceName),
+      sees_all_writers_(sees_all_processes_ || has_overlay_root()),
+      since_ns_(file_clock_ns()) {}
 
-void NewFileScan::watch_writers(const std::vector<ListedProcess>& processes) {
+void NewFileScan::watch_writers() {
   if (!sees_all_writers_) return;
+  until_ns_ = file_clock_ns();
+  const std::vector<ListedProcess> own = descendants();
   users_.clear();
-  for (const ListedProcess& process : processes) {
+  for (const ListedProcess& process : own) {
     if (const std::optional<uint32_t> user = process.user(); user && !process.runs_this_program()) users_.insert(*user);
   }
-  const int64_t began_ns = file_clock_ns();
-  uint64_t bytes = 0;
-  for (const ListedProcess& process : users_.empty() ? std::vector<ListedProcess>() : programs_besides(processes)) {
-    if (const std::optional<uint32_t> user = process.user(); user && users_.contains(*user))
-      bytes += process.written_bytes();
+  bool is_known = !users_.empty();
+  uint64_t all_bytes = 0;
+  for (const ListedProcess& process : is_known ? programs_besides(own) : std::vector<ListedProcess>()) {
+    if (const std::optional<uint32_t> user = process.user(); !user || !users_.contains(*user)) continue;
+    const std::optional<uint64_t> bytes = process.written_bytes();
+    is_known = is_known && bytes.has_value();
+    all_bytes += bytes.value_or(0);
   }
-  if (std::exchange(strangers_bytes_, bytes) != bytes || users_.empty()) since_ns_ = file_clock_ns();
-  until_ns_ = began_ns;
+  if (std::exchange(strangers_bytes_, all_bytes) != all_bytes || !is_known) since_ns_ = file_clock_ns();
 }
 
 std::vector<NewFile> NewFileScan::step() {
@@ -76,10 +89,17 @@ std::vector<NewFile> NewFileScan::step() {
   return found;
 }
 
+bool NewFileScan::may_enter_volume(const std::string& directory) const {
+  const auto lies_there = [&](const FilesOptions::Directory& each) { return is_inside(each.path, directory); };
+  return sees_all_processes_ || std::ranges::any_of(options_.directories, lies_there);
+}
+
 void NewFileScan::visit(const std::string& directory, std::vector<NewFile>& found) {
   namespace fs = std::filesystem;
   struct statx parent = {}, child = {};
-  if (is_for_programs(directory) || skips_(directory) || !read_cached_status(directory.c_str(), parent)) return;
+  if (is_for_programs(directory) || skips_(directory) || is_kept_by_a_node(directory) ||
+      !read_cached_status(directory.c_str(), parent))
+    return;
   int files_left = modified_ns(parent) > since_ns_ ? kFilesPerDirectoryMax : 0;
   std::error_code error, gone;
   for (fs::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
@@ -88,7 +108,10 @@ void NewFileScan::visit(const std::string& directory, std::vector<NewFile>& foun
     if (is_directory ? pending_.size() >= kPendingDirectoriesMax : files_left == 0) continue;
     if (!read_cached_status(at->path().c_str(), child)) continue;
     if (is_directory) {
-      if (is_on_same_or_local_disk(child, parent)) pending_.push_back(at->path());
+      const bool is_same_disk =
+          child.stx_dev_major == parent.stx_dev_major && child.stx_dev_minor == parent.stx_dev_minor;
+      // File systems without a block device have the major number 0.
+      if (is_same_disk || (child.stx_dev_major != 0 && may_enter_volume(at->path()))) pending_.push_back(at->path());
       continue;
     }
     --files_left;

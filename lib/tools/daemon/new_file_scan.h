@@ -3,6 +3,7 @@
 //
 // A file shows its owner, and not its writer. So it counts only if no other process of those users has written to a
 // disk since before it was made. That is known only if this process sees all others, or has a container's own root.
+// Other containers may share its volumes, so it enters only those that have a files.dir.
 //
 // Thread rule: one thread.
 #pragma once
@@ -14,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/daemon/process_tree.h"
+#include "config/files_options.h"
 
 namespace litefs {
 
@@ -26,18 +27,21 @@ struct NewFile {
 class NewFileScan {
  public:
   using Skips = std::function<bool(const std::string& directory)>;
-  explicit NewFileScan(Skips skips);
+  // `options` outlives this object.
+  NewFileScan(const FilesOptions& options, Skips skips);
 
-  // To be called often, as a process that has come and gone between two calls is missed. `processes` are all
-  // descendants.
-  void watch_writers(const std::vector<ListedProcess>& processes);
+  // To be called often, as a process that has come and gone between two calls is missed.
+  void watch_writers();
   // Each pass over the disks answers the same files again.
   std::vector<NewFile> step();
 
  private:
   void visit(const std::string& directory, std::vector<NewFile>& found);
+  bool may_enter_volume(const std::string& directory) const;
 
+  const FilesOptions& options_;
   const Skips skips_;
+  const bool sees_all_processes_;
   const bool sees_all_writers_;
   std::set<uint32_t> users_;
   // By file_clock_ns(): between these times only the application has written as those users.

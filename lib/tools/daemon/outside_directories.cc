@@ -49,7 +49,8 @@ bool is_for_passing_files(const std::string& directory) {
 bool is_passing_file(const fs::path& path) {
   const std::string name = path.filename();
   return is_one_of(path.extension(), {".log", ".pid", ".lock"}) || name.ends_with("_log") ||
-         name.ends_with("_history") || FileName::parse(name).kind != FileKind::kDatabase;
+         name.find(".log.") != std::string::npos || name.ends_with("_history") ||
+         FileName::parse(name).kind != FileKind::kDatabase;
 }
 
 // Applications spread their files over folders that are named by dates, numbers or the digits of a hash, and keep

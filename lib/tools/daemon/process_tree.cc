@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -16,7 +17,9 @@ namespace {
 // Fields of the file `stat`, as proc(5) counts them.
 constexpr int kStatStateField = 3;
 constexpr int kStatParentField = 4;
+constexpr int kStatFlagsField = 9;
 constexpr int kStatStartField = 22;
+constexpr uint64_t kKernelThreadFlag = 0x200000;  // PF_KTHREAD
 
 // Empty if the process is gone.
 std::string stat_field(const std::string& directory, int number) {
@@ -139,9 +142,9 @@ std::optional<uint32_t> ListedProcess::user() const {
   return ids.empty() ? std::nullopt : std::optional(ids.front());
 }
 
-uint64_t ListedProcess::written_bytes() const {
+std::optional<uint64_t> ListedProcess::written_bytes() const {
   const std::vector<uint64_t> bytes = numbers_after<uint64_t>("write_bytes:", directory + "/io");
-  return bytes.empty() ? 0 : bytes.front();
+  return bytes.empty() ? std::nullopt : std::optional(bytes.front());
 }
 
 bool ListedProcess::runs_this_program() const {
@@ -167,8 +170,8 @@ std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& th
   std::vector<ListedProcess> found;
   for (const std::string& name : numbered_entries("/proc")) {
     ListedProcess process{.directory = "/proc/" + name};
-    const bool has_program = !std::filesystem::read_symlink(process.directory + "/exe", failed).empty();
-    if (has_program && !known.contains(process.directory)) found.push_back(std::move(process));
+    const uint64_t flags = std::strtoull(stat_field(process.directory, kStatFlagsField).c_str(), nullptr, 10);
+    if ((flags & kKernelThreadFlag) == 0 && !known.contains(process.directory)) found.push_back(std::move(process));
   }
   return found;
 }

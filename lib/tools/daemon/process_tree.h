@@ -29,8 +29,8 @@ struct ListedProcess {
   bool is_halted() const;
   // Its real user. Nothing: it has ended.
   std::optional<uint32_t> user() const;
-  // What it and the children that it has reaped have written to disks. Zero if that is not told.
-  uint64_t written_bytes() const;
+  // What it and the children that it has reaped have written to disks. Nothing: this process may not know.
+  std::optional<uint64_t> written_bytes() const;
 };
 
 using ChildFilter = std::function<bool(const ListedProcess&)>;
@@ -39,7 +39,7 @@ using ChildFilter = std::function<bool(const ListedProcess&)>;
 std::vector<ListedProcess> descendants(const ChildFilter& accepts = nullptr);
 // Those of this process's parent, among which this one is.
 std::vector<ListedProcess> descendants_of_parent();
-// The processes that this one may look into, except itself, `those` and the kernel's threads. They have no `pid`.
+// All processes except this one, `those` and the kernel's threads. They have no `pid`.
 std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& those);
 
 // Sends those SIGKILL. False: there was none, not even a zombie.
