@@ -33,6 +33,10 @@ class OwnDirectory(ContainerCase):
         container.stop()
         self.assertFalse(sockets.exists())
 
+    def test_the_log_warns_an_entrypoint_that_seeds_only_an_empty_directory(self):
+        self.assertEqual(self.job(CREATE).log.read_text().count("an entrypoint that tests for that"), 1)
+        self.assertNotIn("an entrypoint that tests for that", self.job(insert(1)).log.read_text())
+
     def test_sockets_that_are_removed_come_back(self):
         def entries():
             with contextlib.suppress(FileNotFoundError):

@@ -49,6 +49,8 @@ class LastClose(ServeCase):
         """As Laravel's migrate:fresh does."""
         for sections in {}, {"durability": {"replicas": 1, "timeout": "1h"}}:
             nodes = self.pair(**sections)
+            # A file that is emptied during a checkpoint can get its pages back (docs/known-issues.md).
+            until(lambda node=nodes[0]: (node.mount / "app.db-wal").stat().st_size == 0)
             self.run_rounds(nodes[0], f"""
                 db = sqlite3.connect(path, isolation_level=None, timeout=3600)
                 db.execute("{ROWS}").fetchall()

@@ -239,6 +239,7 @@ class Overwritten(ServeCase):
 
     def setUp(self):
         self.primary, self.replica = self.pair()
+        self.replica.retried_errors = ("unsupported file format", "locking protocol")  # during a replacement
         self.file = self.primary.mount / "app.db"
 
     def larger(self, *settings):
