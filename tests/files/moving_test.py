@@ -271,7 +271,7 @@ class Coverage(MovingCase):
         layers.mkdir()
         command("mount", "-t", "tmpfs", "none", layers)
         self.addCleanup(command, "umount", "-l", layers)
-        for name in "image/srv/attachments", "image/srv/once", "changes", "work":
+        for name in "image/srv/attachments", "image/srv/once", "image/srv/backup", "changes", "work":
             (layers / name).mkdir(parents=True)
         for name in "bin", "lib", "lib64":
             (layers / "image" / name).symlink_to(f"usr/{name}")
@@ -282,9 +282,10 @@ class Coverage(MovingCase):
         enter = (f"mount -t overlay none {root} -o lowerdir={layers}/image,upperdir={layers}/changes,"
                  f"workdir={layers}/work; {binds}; cp {LITEFS} {root}/litefs; shift; exec chroot {root} /litefs \"$@\"")
         (layers / "image/app").write_text("""
-            cd /srv; sleep 2; echo 1 > once/a
-            for n in $(seq 999); do mkdir attachments/$n; echo 1 > attachments/$n/a
-            echo 1 > app.log.$n; sleep 1; done""")
+            cd /srv; touch backup/format; sleep 2; echo 1 > once/a
+            for n in $(seq 999); do
+                echo 1 > app.log.$n; echo 1 > backup/$n; mkdir attachments/$n; echo 1 > attachments/$n/a; sleep 1
+            done""")
         node = self.node(exec="env -u LD_PRELOAD setpriv --reuid 65534 sh /app").use("serve")
         node.prefix = ["unshare", "--mount", "sh", "-ec", enter, "-"]
         self.with_files(node).start()

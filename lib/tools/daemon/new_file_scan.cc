@@ -47,7 +47,7 @@ bool is_kept_by_a_node(const std::string& directory) {
     struct statx status = {};
     return read_cached_status((directory + "/" + name).c_str(), status);
   };
-  return has(kMarkerName) || (has("meta") && has("lock")) || (has("format") && has("data"));
+  return has(kMarkerName) || (has("meta") && has("lock")) || has("format");
 }
 
 }  // namespace
