@@ -9,23 +9,20 @@
 #include <dlfcn.h>
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <ctime>
 #include <filesystem>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 
 #include "config/open_options.h"
+#include "embed/process_exit.h"
 #include "env/fork_guard.h"
 #include "env/owned_descriptor.h"
-#include "env/quiet_signals.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
@@ -42,8 +39,6 @@ namespace {
 
 // The version that it is built for and tested with; what SQLite has gained since is not used.
 constexpr int kSqliteMin = 3040000;
-// How long a process that ends waits for its node.
-constexpr std::chrono::seconds kEndMax{10};
 
 // What a node was started with. Both paths are canonical.
 struct NodeOrigin {
@@ -141,30 +136,8 @@ void end_node(std::chrono::steady_clock::time_point until) {
   if (node_users().end(until)) node->access()->end();
 }
 
-// A thread of its own does it, so that whatever it meets does not keep the process from ending: what is then left
-// undone the next start does, as after a SIGKILL.
 void on_exit() {
-  if (!extension().guard || forked(extension())) return;
-  struct Ended {
-    std::mutex mutex;
-    std::condition_variable told;
-    bool is_so = false;
-  };
-  Ended& ended = *new Ended;  // the thread may outlive this call
-  const auto until = std::chrono::steady_clock::now() + kEndMax;
-  try {
-    QuietSignals quiet;
-    std::thread([until, &ended] {
-      end_node(until);
-      std::lock_guard lock(ended.mutex);
-      ended.is_so = true;
-      ended.told.notify_all();
-    }).detach();
-  } catch (const std::exception&) {
-    return;
-  }
-  std::unique_lock lock(ended.mutex);
-  ended.told.wait_until(lock, until, [&] { return ended.is_so; });
+  if (extension().guard && !forked(extension())) run_before_exit(end_node);
 }
 
 // ---- the node ----

@@ -6,6 +6,7 @@
 #include "base/error_cause.h"
 #include "db/files/companion_owners.h"
 #include "db/store.h"
+#include "embed/process_exit.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
 #include "node/core/node_file.h"
@@ -57,6 +58,7 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, con
       });
   TRY(access->join());
   if (!access->own_node()) access->thread_ = std::thread([self = access.get()] { self->run(); });
+  if (mode == Mode::kOwnerOrClient) flush_at_exit(*access);
   return access;
 }
 
@@ -95,6 +97,7 @@ Status NodeAccess::join() {
 }
 
 void NodeAccess::end() {
+  forget_at_exit(*this);
   if (past_) past_->cancel();
   NodeOwner owner = owner_.close();
   if (owner.client) owner.client->shut();

@@ -1,0 +1,104 @@
+#include "embed/process_exit.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdlib>
+#include <future>
+#include <memory>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "embed/node_access.h"
+#include "env/quiet_signals.h"
+
+namespace litefs {
+namespace {
+
+using ExitDeadline = std::chrono::steady_clock::time_point;
+
+constexpr std::chrono::seconds kExitWaitMax{10};
+constexpr std::chrono::seconds kReplicasWaitMax{2};
+constexpr std::chrono::milliseconds kReplicasLookEvery{5};
+
+// Never destroyed, as other threads may use it while the process ends.
+struct OpenNodes {
+  const pid_t process = getpid();
+  Mutex mutex;  // before all mutexes of the nodes
+  std::set<NodeAccess*> all GUARDED_BY(mutex);
+};
+
+// A forked process gets its own, as the fork may have copied a mutex that was held.
+OpenNodes& open_nodes() {
+  static constinit std::atomic<OpenNodes*> current{nullptr};
+  OpenNodes* now = current.load();
+  while (now == nullptr || now->process != getpid()) {
+    auto next = std::make_unique<OpenNodes>();
+    if (current.compare_exchange_strong(now, next.get())) return *next.release();
+  }
+  return *now;
+}
+
+bool is_any_replica_behind(const NodeStatus& status) {
+  return std::ranges::any_of(status.peers, [](const PeerStatus& peer) {
+    return std::ranges::any_of(peer.databases, [](const auto& database) { return database.behind_txids != 0; });
+  });
+}
+
+Status send_last_commits(NodeAccess& access, ExitDeadline until) {
+  const ExitDeadline replicas_until = std::min(until, std::chrono::steady_clock::now() + kReplicasWaitMax);
+  for (const DatabaseStatus& database : TRY(access.status()).databases)
+    static_cast<void>(access.position(database.name, true).ok());  // the backup's sync tells of a failure
+  const auto left = std::chrono::floor<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
+  // Its error has to reach the log before the process ends.
+  Status uploaded = access.options().backup.is_on() ? access.sync_backup("", left * 9 / 10) : Status();
+  while (is_any_replica_behind(TRY(access.status())) && std::chrono::steady_clock::now() < replicas_until)
+    std::this_thread::sleep_for(kReplicasLookEvery);
+  return uploaded;
+}
+
+void flush_open_nodes() {
+  if (MutexLock lock(open_nodes().mutex); open_nodes().all.empty()) return;
+  run_before_exit([](ExitDeadline until) {
+    OpenNodes& nodes = open_nodes();
+    MutexLock lock(nodes.mutex);
+    for (NodeAccess* access : nodes.all) {
+      // A node that another process runs goes on.
+      if (!access->own_node() || access->role() != NodeRole::kPrimary) continue;
+      if (const Status sent = send_last_commits(*access, until); !sent.ok())
+        access->log().error("the process ends, and the backup may lack its last commits").error(sent.error());
+    }
+  });
+}
+
+}  // namespace
+
+void flush_at_exit(NodeAccess& access) {
+  // After the first node's start, so that it runs before the handlers by which its libraries clean up.
+  [[maybe_unused]] static const int registered = std::atexit(flush_open_nodes);
+  OpenNodes& nodes = open_nodes();
+  MutexLock lock(nodes.mutex);
+  nodes.all.insert(&access);
+}
+
+void forget_at_exit(NodeAccess& access) {
+  OpenNodes& nodes = open_nodes();
+  MutexLock lock(nodes.mutex);
+  nodes.all.erase(&access);
+}
+
+void run_before_exit(std::function<void(ExitDeadline)> work) try {
+  const ExitDeadline until = std::chrono::steady_clock::now() + kExitWaitMax;
+  std::packaged_task<void(ExitDeadline)> task(std::move(work));
+  const std::future<void> done = task.get_future();
+  {
+    const QuietSignals quiet;
+    std::thread(std::move(task), until).detach();
+  }
+  done.wait_until(until);
+} catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the next start does what is left, as after a kill
+}
+
+}  // namespace litefs
