@@ -1,5 +1,9 @@
 #include "embed/c_api.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -8,8 +12,10 @@
 #include <new>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "config/open_options.h"
+#include "env/descriptor.h"
 #include "env/process.h"
 #include "env/quiet_signals.h"
 #include "litefs/litefs.h"
@@ -39,9 +45,24 @@ int result_of(ErrorCode code) {
   return LITEFS_INTERNAL;
 }
 
+// libuv aborts its process if it cannot make its first pipe, or has to close one of the three standard descriptors. So
+// those that are closed get /dev/null, as they do from SQLite.
+Status prepare_descriptors() {
+  constexpr size_t kFreeDescriptorsMin = 16;
+  std::vector<Descriptor> taken;
+  while (taken.size() < kFreeDescriptorsMin) {
+    const int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    if (fd < 0 && errno != EMFILE && errno != ENFILE) break;  // a chroot may have no such file
+    if (fd < 0) return errno_error(errno, "open a node");
+    fd > STDERR_FILENO ? void(taken.emplace_back(fd)) : void(fcntl(fd, F_SETFD, 0));
+  }
+  return {};
+}
+
 // Opens the node on a thread of its own, so that the node's threads take no signals. The caller's thread still does: it
 // may have to wait for another process.
 Status open_quietly(litefs_node& node, const litefs_options& options) {
+  TRY(prepare_descriptors());
   std::future<Status> opened;
   {
     QuietSignals quiet;
@@ -194,7 +215,7 @@ int litefs_open(const litefs_options* options, litefs_node** node) {
     *node = nullptr;
     return LITEFS_NO_MEMORY;
   } catch (const std::exception& error) {
-    // A thread could not be started, or the file system library has thrown.
+    // A thread or an event loop could not be made, or the file system library has thrown.
     return *node ? (*node)->fail(LITEFS_UNAVAILABLE, error.what()) : LITEFS_NO_MEMORY;
   }
 }

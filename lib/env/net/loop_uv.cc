@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include <array>
+#include <system_error>
 
 namespace litefs {
 
@@ -114,7 +115,9 @@ class UvTimer final : public Timer {
 UvLoop::UvLoop(const Log& log) : log_(log) {
   {
     ForkHold hold;
-    CHECK_EQ(uv_loop_init(&loop_), 0);
+    // As for a thread that cannot be started. libuv's codes are negated values of errno.
+    if (const int code = uv_loop_init(&loop_); code != 0)
+      throw std::system_error(-code, std::generic_category(), "cannot make an event loop");
     CHECK_EQ(uv_async_init(&loop_, &wake_, [](uv_async_t* h) { static_cast<UvLoop*>(h->data)->run_posted(); }), 0);
     for (int fd : descriptors_of(loop_)) note_descriptor(fd);
   }
