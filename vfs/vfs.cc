@@ -421,12 +421,21 @@ NodeUsers& node_users() { return registration().users; }
 
 using namespace litefs;
 
-extern "C" int sqlite3_litefs_register(litefs_node* node, int make_default) {
+extern "C" int(sqlite3_litefs_register)(litefs_node* node, int make_default) {
+  return sqlite3_litefs_register_checked(node, make_default, nullptr);
+}
+
+extern "C" int sqlite3_litefs_register_checked(litefs_node* node, int make_default, sqlite3_vfs* (*find)(const char*)) {
   if (!node || node->forked()) return node ? SQLITE_ERROR : SQLITE_MISUSE;
   if (!node->access()) return SQLITE_MISUSE;
   sqlite3_vfs* real = nullptr;
   if (const int code = find_real(real); code != SQLITE_OK) return code;
   try {
+    if (find && find("unix") != real) {
+      return node->fail(SQLITE_MISUSE,
+                        "the program and liblitefs have different copies of SQLite, so nothing would be replicated: "
+                        "link both with one, or export the program's");
+    }
     Registration& one = registration();
     MutexLock lock(one.mutex);
     if (const int code = bind(one, *node); code != SQLITE_OK) return code;

@@ -169,6 +169,7 @@ typedef struct litefs_options {
 
 /** @brief Opens a node, recovers its databases, and begins to replicate.
  *
+ * Standard descriptors that are closed get /dev/null.
  * It starts threads, which have all signals blocked. It returns as soon as the node runs: a replica may not have
  * reached its primary yet, and the first opens of its databases wait for that. It reads LITEFS_SECRET, so no other
  * thread may change the environment meanwhile.
@@ -186,6 +187,8 @@ typedef struct litefs_options {
 LITEFS_API int litefs_open(const litefs_options *options, litefs_node **node);
 
 /** @brief Captures what has been committed, tells the peers, ends the threads, and frees the handle.
+ *
+ * A process that exits without this call waits up to 10 seconds for its commits to reach the replicas and the backup.
  *
  * Unregisters the VFS where it is registered for this node. An import by HTTP that is under way is rolled back.
  *
@@ -424,7 +427,8 @@ LITEFS_API int litefs_on_transaction(litefs_node *node, litefs_transaction_funct
  * "file:NAME?vfs=litefs" is then the database DATA/db/NAME (NAME may have slashes; the absolute path works too; nothing
  * outside of DATA/db does, but see make_default). On the primary SQLITE_OPEN_CREATE makes it; on a replica it can be
  * opened once it has all that the primary had when the two connected, for which an open waits up to 10 seconds (then
- * SQLITE_BUSY or SQLITE_CANTOPEN). Journal modes are WAL, DELETE, TRUNCATE and PERSIST; MEMORY and OFF are refused
+ * SQLITE_BUSY or SQLITE_CANTOPEN). With SQLITE_OPEN_CREATE it waits as long for a new cluster's first database.
+ * Journal modes are WAL, DELETE, TRUNCATE and PERSIST; MEMORY and OFF are refused
  * when they are asked for, as their transactions could not be captured. On a replica a write answers SQLITE_READONLY as
  * soon as its lock is asked for. Why something is refused is said by sqlite3_log. Temporary and in-memory databases are
  * SQLite's own.
@@ -437,6 +441,25 @@ LITEFS_API int litefs_on_transaction(litefs_node *node, litefs_transaction_funct
  * Threads: any.
  */
 LITEFS_API int sqlite3_litefs_register(litefs_node *node, int make_default);
+
+struct sqlite3_vfs;
+
+/** @brief As sqlite3_litefs_register, which GCC and Clang turn into this call. Bindings should call it themselves.
+ *
+ * @param find  the caller's sqlite3_vfs_find; NULL: nothing is checked.
+ * @return also SQLITE_MISUSE, with a litefs_message: the caller has another copy of SQLite than the library, and would
+ * never see the VFS.
+ * Threads: any.
+ */
+LITEFS_API int sqlite3_litefs_register_checked(litefs_node *node, int make_default,
+                                               struct sqlite3_vfs *(*find)(const char *));
+
+#if defined(__GNUC__) && defined(__ELF__)
+/* A weak reference, as the caller need not link SQLite. */
+static struct sqlite3_vfs *litefs_callers_vfs_find(const char *) __attribute__((weakref("sqlite3_vfs_find"), unused));
+#define sqlite3_litefs_register(node, make_default) \
+  sqlite3_litefs_register_checked(node, make_default, litefs_callers_vfs_find)
+#endif
 
 /** @brief Takes the VFS away again. An import by HTTP that is under way is rolled back.
  *
@@ -459,7 +482,7 @@ struct sqlite3;
  *   litefs_position([DB])    'TXID/CHECKSUM', each 16 hex digits
  *   litefs_wait(TXID, MS [, DB])   as litefs_wait_position: 1, or 0 at the deadline. TXID may be what litefs_position
  *                            answers: then the checksum counts, too, and another one is an error. Not for triggers and
- *                            views.
+ *                            views. sqlite3_interrupt ends it.
  *   litefs_delete(DB)        as litefs_delete: 1, or 0 where there is no such database. Not for triggers and views.
  *   litefs_backup_sync([DB [, MS]])   as litefs_backup_sync: 1, or an error, also at the deadline. DB may be a schema
  *                            of the connection, such as 'main'. MS is 60000 by default. Not for triggers and views.

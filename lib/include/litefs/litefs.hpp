@@ -122,17 +122,14 @@ class OpenNode {
   }
   /** @return false at the deadline. */
   bool wait(const std::string& database, const litefs_position& position, std::chrono::milliseconds timeout) const {
-    const int result =
-        litefs_wait_position(handle(), database.c_str(), &position, static_cast<unsigned>(timeout.count()));
+    const int result = litefs_wait_position(handle(), database.c_str(), &position, milliseconds_of(timeout));
     if (result == LITEFS_TIMED_OUT) return false;
     check(result);
     return true;
   }
   /** Throws at the deadline, too. An empty name means all databases. */
   void backup_sync(const std::string& database, std::chrono::milliseconds timeout) const {
-    const auto timeout_ms = std::clamp<std::chrono::milliseconds::rep>(timeout.count(), 0, 0xffffffff);
-    check(
-        litefs_backup_sync(handle(), database.empty() ? nullptr : database.c_str(), static_cast<unsigned>(timeout_ms)));
+    check(litefs_backup_sync(handle(), database.empty() ? nullptr : database.c_str(), milliseconds_of(timeout)));
   }
   /** @return false where there is none of this name. */
   bool delete_database(const std::string& database) {
@@ -175,6 +172,8 @@ class OpenNode {
   /** @brief Registers the SQLite VFS; closing the node unregisters it. */
   void register_vfs(bool make_default = false) {
     const int code = sqlite3_litefs_register(handle(), make_default ? 1 : 0);
+    constexpr int kSqliteMisuse = 21;
+    if (code == kSqliteMisuse) throw NodeError(LITEFS_INVALID, litefs_message(handle()));
     if (code != 0) throw NodeError(LITEFS_BUSY, "the VFS cannot be registered: SQLite result " + std::to_string(code));
   }
 
@@ -194,6 +193,10 @@ class OpenNode {
     litefs_node* node;
   };
 
+  // A deadline that has passed leaves a negative time.
+  static unsigned milliseconds_of(std::chrono::milliseconds timeout) {
+    return static_cast<unsigned>(std::clamp<std::chrono::milliseconds::rep>(timeout.count(), 0, 0xffffffff));
+  }
   void check(int result) const {
     if (result != LITEFS_OK) throw NodeError(result, owned_->node ? litefs_message(owned_->node) : "");
   }
