@@ -32,6 +32,10 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   TRY(self->node_->open_databases(others.clients || others.orphans));
   if (others.clients && self->node_->may_capture()) follow_all(*self);
   TRY(self->services_->serve());
+  if (options.durability.at_response && options.durability.wants_copies()) {
+    log.warning("this program's commits do not wait for their durability level, as it has no proxy")
+        .kv("to_mend", "set durability.at: commit for replicas, and call litefs_backup_sync() for the backup");
+  }
   return self;
 }
 

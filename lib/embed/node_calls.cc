@@ -1,5 +1,7 @@
 #include "embed/node_calls.h"
 
+#include <algorithm>
+
 #include "db/state/history.h"
 #include "node/core/backup_control.h"
 #include "node/forward/forwarding.h"
@@ -64,7 +66,18 @@ Status NodeCalls::wait_readable(const std::string& name, std::chrono::millisecon
 }
 
 Status NodeCalls::open_on_replica(const std::string& name, bool create) {
+  const auto until = std::chrono::steady_clock::now() + kReadableMax;
+  uint64_t seen = TRY(changes());
   Status readable = wait_readable(name, kReadableMax);
+  // One program runs on all nodes of a new cluster, and the primary's makes the database a moment later.
+  const auto may_come = [&] {
+    return create && !readable.ok() && readable.error().code() == ErrorCode::kNotFound && !node_->is_primary() &&
+           !node_->forwarding().forwards() && std::ranges::none_of(node_->store().all(), &Database::exists);
+  };
+  while (may_come() && std::chrono::steady_clock::now() < until && wait_change(seen, until)) {
+    seen = TRY(changes());
+    readable = wait_readable(name, kReadableMax);
+  }
   if (readable.ok() || readable.error().code() != ErrorCode::kNotFound || !create || !node_->forwarding().forwards())
     return readable;
   TRY(node_->forwarding().begin(name, Borrower::Kind::kCreation));

@@ -30,10 +30,13 @@ test('extension-symbols', find_program('extension_symbols_test.sh'), args: litef
   timeout: test_seconds)
 test('extension', python, args: files('extension_test.py'), timeout: test_seconds, depends: litefs_extension,
   env: python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path()])
+library_env = python_env + ['LITEFS_BIN=' + litefs_program.full_path(),
+  'LITEFS_EXTENSION=' + litefs_extension.full_path(), 'LITEFS_LIBRARY=' + liblitefs_shared.full_path()]
 test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
   depends: [litefs_program, litefs_extension, liblitefs_shared],
-  env: python_env + ['LITEFS_BIN=' + litefs_program.full_path(), 'LITEFS_EXTENSION=' + litefs_extension.full_path(),
-    'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
+  env: library_env)
+test('linked-host', python, args: files('host_test.py'), timeout: test_seconds,
+  depends: [litefs_program, litefs_extension, liblitefs_shared], env: library_env)
 package_env = python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
   'PYTHONPATH=' + (meson.project_source_root() / 'vfs/python')]
 test('python-api', python, args: files('python_api_test.py'), depends: litefs_extension, env: package_env,
