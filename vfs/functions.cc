@@ -1,6 +1,7 @@
 #include "vfs/functions.h"
 
 #include <algorithm>
+#include <chrono>
 #include <limits>
 #include <optional>
 
@@ -137,13 +138,16 @@ bool is_interrupted(const Call& call) {
 // As litefs_wait_position(). LITEFS_CANCELLED: the statement is interrupted.
 int wait_unless_interrupted(const Call& call, const std::string& database, const litefs_position& wanted,
                             unsigned timeout_ms) {
-  constexpr unsigned kLookEveryMs = 100;
-  for (unsigned left_ms = timeout_ms;; left_ms -= kLookEveryMs) {
-    const int result = litefs_wait_position(call.node, database.c_str(), &wanted, std::min(left_ms, kLookEveryMs));
+  using std::chrono::milliseconds, std::chrono::steady_clock;
+  constexpr milliseconds kLookEvery{100};
+  for (const steady_clock::time_point until = steady_clock::now() + milliseconds(timeout_ms);;) {
+    const milliseconds part =
+        std::clamp(std::chrono::ceil<milliseconds>(until - steady_clock::now()), milliseconds(0), kLookEvery);
+    const int result = litefs_wait_position(call.node, database.c_str(), &wanted, static_cast<unsigned>(part.count()));
     // A replica with another history is put right by its primary.
     const bool may_change = result == LITEFS_TIMED_OUT ||
                             (result == LITEFS_DIVERGED && call.node->access()->role() != NodeRole::kPrimary);
-    if (!may_change || left_ms <= kLookEveryMs) return result;
+    if (!may_change || steady_clock::now() >= until) return result;
     if (is_interrupted(call)) return LITEFS_CANCELLED;
   }
 }

@@ -2,9 +2,11 @@
 vfs_sources = files(
   'answers.cc', 'binding.cc', 'elsewhere.cc', 'file.cc', 'functions.cc', 'guest_hooks.cc', 'past_file.cc',
   'tables.cc', 'vfs.cc')
+# They define the function that the public header would inline.
+vfs_args = room_args + ['-DLITEFS_NO_SQLITE_CHECK']
 vfs_lib = static_library('litefs-vfs', vfs_sources,
   dependencies: [import_dep, sqlite_library_dep, precompiled['roles']], include_directories: [lib_inc, top_inc],
-  cpp_args: room_args, override_options: unit_options[vfs_sources.length()], pic: true)
+  cpp_args: vfs_args, override_options: unit_options[vfs_sources.length()], pic: true)
 library_parts += vfs_lib
 vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, sqlite_dep],
   include_directories: [public_inc, top_inc])
@@ -15,7 +17,7 @@ litefs_extension = shared_module('litefs_vfs',
   name_prefix: '',
   dependencies: [embed_dep, sqlite_headers_dep, precompiled['roles']],
   include_directories: [lib_inc, top_inc],
-  cpp_args: room_args + ['-DLITEFS_SQLITE_EXTENSION'],
+  cpp_args: vfs_args + ['-DLITEFS_SQLITE_EXTENSION'],
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'extension.map')],
   link_depends: 'extension.map', build_by_default: with_program, install: with_program,
   install_dir: get_option('libdir'))

@@ -421,7 +421,7 @@ NodeUsers& node_users() { return registration().users; }
 
 using namespace litefs;
 
-extern "C" int(sqlite3_litefs_register)(litefs_node* node, int make_default) {
+extern "C" int sqlite3_litefs_register(litefs_node* node, int make_default) {
   return sqlite3_litefs_register_checked(node, make_default, nullptr);
 }
 

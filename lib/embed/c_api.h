@@ -32,6 +32,7 @@ struct litefs_node final : private litefs::NodeListener {
  private:
   void role_changed() override { events_.role_changed(); }
   void position_moved(const std::string& name) override { events_.position_moved(name); }
+  void process_exits() override { events_.mute(); }
 
   std::unique_ptr<litefs::ForkGuard> guard_;
   litefs::Events events_;

@@ -8,12 +8,14 @@ Events::Events() : thread_([this] { run(); }) {}
 
 Events::~Events() { stop(); }
 
+void Events::mute() {
+  MutexLock lock(mutex_);
+  stopping_ = true;
+  wake_.notify_all();
+}
+
 void Events::stop() {
-  {
-    MutexLock lock(mutex_);
-    stopping_ = true;
-    wake_.notify_all();
-  }
+  mute();
   if (thread_.joinable()) thread_.join();
 }
 

@@ -30,6 +30,8 @@ class Events {
 
   void role_changed();
   void position_moved(const std::string& name);
+  // No further call begins. Unlike stop() it waits for nothing, and may be called by any thread.
+  void mute();
   void stop();
 
  private:

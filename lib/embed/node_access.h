@@ -54,6 +54,7 @@ class NodeAccess final : private NodeListener {
   DeferredCloseFileSystem& files() { return files_; }
   const Options& options() const { return options_; }
   const Log& log() const { return log_; }
+  NodeListener& listener() { return listener_; }
   // DATA/db, without symbolic links.
   const std::string& root() const { return directory_->root(); }
   // This process's node; null while another process owns the node. It stays until the access is destroyed.

@@ -67,16 +67,16 @@ Status NodeCalls::wait_readable(const std::string& name, std::chrono::millisecon
 
 Status NodeCalls::open_on_replica(const std::string& name, bool create) {
   const auto until = std::chrono::steady_clock::now() + kReadableMax;
-  uint64_t seen = TRY(changes());
-  Status readable = wait_readable(name, kReadableMax);
-  // One program runs on all nodes of a new cluster, and the primary's makes the database a moment later.
-  const auto may_come = [&] {
-    return create && !readable.ok() && readable.error().code() == ErrorCode::kNotFound && !node_->is_primary() &&
-           !node_->forwarding().forwards() && std::ranges::none_of(node_->store().all(), &Database::exists);
-  };
-  while (may_come() && std::chrono::steady_clock::now() < until && wait_change(seen, until)) {
-    seen = TRY(changes());
-    readable = wait_readable(name, kReadableMax);
+  Status readable;
+  for (;;) {
+    const uint64_t seen = TRY(changes());
+    // One program runs on all nodes of a new cluster, and the primary's makes the database a moment later.
+    const bool may_come = create && !node_->is_primary() && !node_->forwarding().forwards() &&
+                          std::ranges::none_of(node_->store().all(), &Database::exists);
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
+    readable = wait_readable(name, left);
+    const bool is_missing = !readable.ok() && readable.error().code() == ErrorCode::kNotFound;
+    if (!is_missing || !may_come || left.count() <= 0 || !wait_change(seen, until)) break;
   }
   if (readable.ok() || readable.error().code() != ErrorCode::kNotFound || !create || !node_->forwarding().forwards())
     return readable;

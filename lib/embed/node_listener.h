@@ -14,6 +14,8 @@ class NodeListener {
   virtual void position_moved(const std::string& name) = 0;
   // A database began or ceased to be ready. Only an EmbeddedNode tells of it.
   virtual void state_changed() {}
+  // The program's main() may have returned, and its objects may be gone.
+  virtual void process_exits() {}
 };
 
 }  // namespace litefs

@@ -64,6 +64,7 @@ void flush_open_nodes() {
   run_before_exit([](ExitDeadline until) {
     OpenNodes& nodes = open_nodes();
     MutexLock lock(nodes.mutex);
+    for (NodeAccess* access : nodes.all) access->listener().process_exits();
     for (NodeAccess* access : nodes.all) {
       // A node that another process runs goes on.
       if (!access->own_node() || access->role() != NodeRole::kPrimary) continue;

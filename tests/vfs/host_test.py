@@ -53,7 +53,16 @@ class Host(BackupCase):
 
     def test_an_exit_without_a_close_uploads_and_later_handlers_still_write(self):
         self.program(f"""
-            static void last(void) {{ printf("%d\\n", run("PRAGMA user_version=1")); }}
+            static volatile int calls;
+            static void told(void *context, const char *name, const litefs_position *position) {{ ++calls; }}
+            static void last(void) {{
+              litefs_position now;
+              must(litefs_on_transaction(node, told, 0));
+              must(run("PRAGMA user_version=1"));
+              must(litefs_get_position(node, "app.db", &now));
+              usleep(50000);
+              printf("%d\\n", calls);
+            }}
             int main(int count, char **words) {{
               atexit(last);
               begin(words[1]);
@@ -136,7 +145,7 @@ class Host(BackupCase):
         replica.write_config()
         process = replica.spawn([self.top / "app", replica.config_file])
         self.addCleanup(process.kill)
-        until(lambda: replica.logged("opening"))
+        until(lambda: replica.log.read_text().count("opening") > 1 or process.poll() is not None)  # one has waited
         primary.write("app.db", CREATE)
         self.assertEqual(process.wait(), 0)
 

@@ -189,6 +189,7 @@ LITEFS_API int litefs_open(const litefs_options *options, litefs_node **node);
 /** @brief Captures what has been committed, tells the peers, ends the threads, and frees the handle.
  *
  * A process that exits without this call waits up to 10 seconds for its commits to reach the replicas and the backup.
+ * Then only the log function is still called.
  *
  * Unregisters the VFS where it is registered for this node. An import by HTTP that is under way is rolled back.
  *
@@ -444,7 +445,7 @@ LITEFS_API int sqlite3_litefs_register(litefs_node *node, int make_default);
 
 struct sqlite3_vfs;
 
-/** @brief As sqlite3_litefs_register, which GCC and Clang turn into this call. Bindings should call it themselves.
+/** @brief As sqlite3_litefs_register, which GCC and Clang turn into this call unless LITEFS_NO_SQLITE_CHECK is defined.
  *
  * @param find  the caller's sqlite3_vfs_find; NULL: nothing is checked.
  * @return also SQLITE_MISUSE, with a litefs_message: the caller has another copy of SQLite than the library, and would
@@ -454,11 +455,13 @@ struct sqlite3_vfs;
 LITEFS_API int sqlite3_litefs_register_checked(litefs_node *node, int make_default,
                                                struct sqlite3_vfs *(*find)(const char *));
 
-#if defined(__GNUC__) && defined(__ELF__)
+#if defined(__GNUC__) && defined(__ELF__) && !defined(LITEFS_NO_SQLITE_CHECK)
 /* A weak reference, as the caller need not link SQLite. */
-static struct sqlite3_vfs *litefs_callers_vfs_find(const char *) __attribute__((weakref("sqlite3_vfs_find"), unused));
-#define sqlite3_litefs_register(node, make_default) \
-  sqlite3_litefs_register_checked(node, make_default, litefs_callers_vfs_find)
+extern struct sqlite3_vfs *litefs_callers_vfs_find(const char *) __asm__("sqlite3_vfs_find") __attribute__((weak));
+extern __inline__ __attribute__((gnu_inline, always_inline)) int sqlite3_litefs_register(litefs_node *node,
+                                                                                         int make_default) {
+  return sqlite3_litefs_register_checked(node, make_default, litefs_callers_vfs_find);
+}
 #endif
 
 /** @brief Takes the VFS away again. An import by HTTP that is under way is rolled back.
