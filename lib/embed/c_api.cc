@@ -1,9 +1,5 @@
 #include "embed/c_api.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
-#include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -12,10 +8,9 @@
 #include <new>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "config/open_options.h"
-#include "env/descriptor.h"
+#include "env/host_descriptors.h"
 #include "env/process.h"
 #include "env/quiet_signals.h"
 #include "litefs/litefs.h"
@@ -43,20 +38,6 @@ int result_of(ErrorCode code) {
     case ErrorCode::kCancelled: return LITEFS_CANCELLED;
   }
   return LITEFS_INTERNAL;
-}
-
-// libuv aborts its process if it cannot make its first pipe, or has to close one of the three standard descriptors. So
-// those that are closed get /dev/null, as they do from SQLite.
-Status prepare_descriptors() {
-  constexpr size_t kFreeDescriptorsMin = 16;
-  std::vector<Descriptor> taken;
-  while (taken.size() < kFreeDescriptorsMin) {
-    const int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (fd < 0 && errno != EMFILE && errno != ENFILE) break;  // a chroot may have no such file
-    if (fd < 0) return errno_error(errno, "open a node");
-    fd > STDERR_FILENO ? void(taken.emplace_back(fd)) : void(fcntl(fd, F_SETFD, 0));
-  }
-  return {};
 }
 
 // Opens the node on a thread of its own, so that the node's threads take no signals. The caller's thread still does: it

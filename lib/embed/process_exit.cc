@@ -1,7 +1,5 @@
 #include "embed/process_exit.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
@@ -12,6 +10,7 @@
 #include <utility>
 
 #include "embed/node_access.h"
+#include "env/process.h"
 #include "env/quiet_signals.h"
 
 namespace litefs {
@@ -25,7 +24,7 @@ constexpr std::chrono::milliseconds kReplicasLookEvery{5};
 
 // Never destroyed, as other threads may use it while the process ends.
 struct OpenNodes {
-  const pid_t process = getpid();
+  const int process = process_id();
   Mutex mutex;  // before all mutexes of the nodes
   std::set<NodeAccess*> all GUARDED_BY(mutex);
 };
@@ -34,7 +33,7 @@ struct OpenNodes {
 OpenNodes& open_nodes() {
   static constinit std::atomic<OpenNodes*> current{nullptr};
   OpenNodes* now = current.load();
-  while (now == nullptr || now->process != getpid()) {
+  while (now == nullptr || now->process != process_id()) {
     auto next = std::make_unique<OpenNodes>();
     if (current.compare_exchange_strong(now, next.get())) return *next.release();
   }

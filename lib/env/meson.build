@@ -11,6 +11,7 @@ env_sources = files(
   'file_posix.cc',
   'fork_guard.cc',
   'held_blocks.cc',
+  'host_descriptors.cc',
   'lock_kinds.cc',
   'lock_table.cc',
   'log_thread.cc',
