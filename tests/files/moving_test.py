@@ -12,7 +12,7 @@ from support.case import main
 from support.cluster import primary_of
 from support.file_tree import tree_of
 from support.files import FilesCase, lost_files
-from support.node import CREATE, LITEFS, insert, new_port, request, until
+from support.node import CREATE, LITEFS, TOP, insert, new_port, request, until
 from support.sandbox import command
 
 APP = [sys.executable, str(Path(__file__).with_name("app.py").resolve())]
@@ -276,8 +276,8 @@ class Coverage(MovingCase):
         for name in "bin", "lib", "lib64":
             (layers / "image" / name).symlink_to(f"usr/{name}")
         command("chown", "-R", "nobody", layers / "image/srv")
-        # The node gets a container's root.
-        shared = *Path("/usr").glob("lib*"), "/usr/bin", "/dev", "/proc", self.top
+        # The node gets a container's root. A sanitizer reads its suppressions in TOP.
+        shared = *Path("/usr").glob("lib*"), "/usr/bin", "/dev", "/proc", self.top, TOP
         binds = "; ".join(f"mount --mkdir --bind {path} {root}{path}" for path in shared)
         enter = (f"mount -t overlay none {root} -o lowerdir={layers}/image,upperdir={layers}/changes,"
                  f"workdir={layers}/work; {binds}; cp {LITEFS} {root}/litefs; shift; exec chroot {root} /litefs \"$@\"")
