@@ -1,6 +1,7 @@
 """Responses that wait until the commits before them have reached the durability level, and `litefs sync`."""
 
 import contextlib
+import itertools
 import os
 import select
 import shutil
@@ -163,13 +164,20 @@ class CutOffPrimary(ProxyCase):
     def test_it_shows_its_unconfirmed_write_neither_as_a_replica_nor_after_a_restart(self):
         nodes = self.proxied(3, {"primary-redirect-timeout": "200ms"}, app="rows_app.py", lease="raft",
                              durability={"level": "quorum", "at": "response", "timeout": "1s"})
-        former = write(nodes, "app.db", WAL, CREATE)
-        others = [node for node in nodes if node is not former]
-        until(lambda: ask(former, "/1", "POST").status == 200)
-        for node in others:
-            node.kill()
-        self.assertNotEqual(ask(former, "/2", "POST").status, 200)
-        until(lambda: former.status()["role"] == "replica")
+        # On a busy machine the lease may have ended before the write.
+        for row in itertools.count(100):
+            former = write(nodes, "app.db", WAL, CREATE)
+            others = [node for node in nodes if node is not former]
+            until(lambda node=former: ask(node, "/1", "POST").status == 200)
+            for node in others:
+                node.kill()
+            self.assertNotEqual(ask(former, f"/{row}", "POST").status, 200)
+            until(lambda node=former: node.status()["role"] == "replica")
+            if (row,) in former.read("app.db", ROWS):
+                break
+            for node in others:
+                node.start(wait=False)
+            until(lambda: all(node.is_ready() and listens(node.proxy_port) for node in nodes))
         self.assertEqual(ask(former, "/").status, 503)
         former.kill()
         former.start(wait=False)
@@ -180,7 +188,7 @@ class CutOffPrimary(ProxyCase):
             node.start(wait=False)
         write(others, "app.db", "INSERT OR IGNORE INTO t VALUES(3)")
         former.start()
-        self.assertNotIn("2", until(lambda: (answer := ask(former, "/")).node == former.name and answer).text)
+        self.assertNotIn(str(row), until(lambda: (got := ask(former, "/")).node == former.name and got).text)
 
 
 class Sync(BackupCase):
