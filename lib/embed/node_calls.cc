@@ -71,7 +71,10 @@ Status NodeCalls::open_on_replica(const std::string& name, bool create) {
   for (;;) {
     const uint64_t seen = TRY(changes());
     // One program runs on all nodes of a new cluster, and the primary's makes the database a moment later.
-    const bool may_come = create && !node_->is_primary() && !node_->forwarding().forwards() &&
+    // The name is looked up first, so that the usual open does not list all databases.
+    const std::shared_ptr<Database> named = node_->store().find(name);
+    const bool may_come = create && !(named && named->exists()) && !node_->is_primary() &&
+                          !node_->forwarding().forwards() &&
                           std::ranges::none_of(node_->store().all(), &Database::exists);
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
     readable = wait_readable(name, left);
