@@ -1,4 +1,4 @@
-// The node that the VFS is registered for: its databases' gates, how many files are open, and which names are its.
+// The node that a VFS is registered for: its databases' gates, how many files are open, and which names are its.
 // Thread rule: any thread. It lives until the last file that it opened is closed.
 #pragma once
 
@@ -22,6 +22,7 @@ class Binding {
   // Of all connections: which files of the data directory they have open.
   DeferredCloseFileSystem& files() const { return access_.files(); }
   const std::string& root() const { return access_.root(); }
+  const std::string& vfs_name() const { return access_.vfs_name(); }
   bool forked() const { return handle_.forked(); }
   bool is_guest() const { return access_.is_guest(); }
   const Options& options() const { return access_.options(); }

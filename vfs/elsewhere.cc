@@ -6,25 +6,18 @@
 namespace litefs {
 namespace {
 
-// Those of before stay, as other threads may be reading them.
-struct Root {
-  std::string path;
-  const Root* before = nullptr;
-};
-
-constinit std::atomic<const Root*> last_root{nullptr};
 constinit std::atomic<bool> told{false};
 
 }  // namespace
 
-void set_databases_root(const std::string& root) {
-  const Root* before = last_root.load();
+void DatabasesRoot::set(const std::string& root) {
+  const Root* before = last_.load();
   if (before && before->path == root) return;
-  last_root = new Root{root, before};
+  last_ = new Root{root, before};
 }
 
-bool leads_elsewhere(const char* name) {
-  const Root* root = last_root.load();
+bool DatabasesRoot::leads_elsewhere(const char* name) const {
+  const Root* root = last_.load();
   if (!root || !name || !*name) return false;
   const std::filesystem::path asked = name[0] == '/' ? std::string(name) : root->path + "/" + name;
   std::error_code error;
@@ -32,8 +25,8 @@ bool leads_elsewhere(const char* name) {
   return !error && lies_elsewhere(path.c_str());
 }
 
-bool lies_elsewhere(const char* path) {
-  const Root* root = last_root.load();
+bool DatabasesRoot::lies_elsewhere(const char* path) const {
+  const Root* root = last_.load();
   if (!root) return false;
   return std::string_view(path).substr(0, root->path.size() + 1) != root->path + "/";
 }

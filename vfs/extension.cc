@@ -22,11 +22,10 @@
 #include "config/open_options.h"
 #include "embed/process_exit.h"
 #include "env/fork_guard.h"
-#include "env/owned_descriptor.h"
+#include "env/per_process.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
-#include "vfs/elsewhere.h"
 #include "vfs/file.h"
 #include "vfs/functions.h"
 #include "vfs/registration.h"
@@ -55,9 +54,7 @@ struct Inherited {
 };
 constinit Inherited inherited;
 
-// Never destroyed: other threads may use it while the process ends.
 struct Extension {
-  const uint32_t generation = fork_generation();
   std::atomic<ForkGuard*> guard{nullptr};  // set with the node, never destroyed
   Mutex mutex;
   litefs_node* node GUARDED_BY(mutex) = nullptr;
@@ -65,16 +62,7 @@ struct Extension {
   std::FILE* log GUARDED_BY(mutex) = nullptr;
 };
 
-// A forked process gets one of its own: the fork may have copied a mutex that was held.
-Extension& extension() {
-  static constinit std::atomic<Extension*> current{nullptr};
-  Extension* now = current.load();
-  while (!now || now->generation != fork_generation()) {
-    auto next = std::make_unique<Extension>();
-    if (current.compare_exchange_strong(now, next.get())) return *next.release();
-  }
-  return *now;
-}
+Extension& extension() { return per_process<Extension>(); }
 
 // Whether the node is another process's, which made this one past the handlers of fork(), as a bare clone() does. Asked
 // before the mutex, which another thread may have had at that moment.
@@ -154,7 +142,7 @@ Status check_after_fork(const litefs_options& options) {
   const NodeOrigin* parents = inherited.origin;
   if (!parents) return {};
   // SQLite would take the locks that the parent has by these files for this process's.
-  if (open_files() > 0) {
+  if (has_inherited_files()) {
     return Error(ErrorCode::kUnavailable,
                  "this process was forked while connections to the node's databases were open, and cannot use the "
                  "node; close them before the fork, or first in this process");
@@ -216,7 +204,7 @@ Status start_for(const char* name) {
   if (self.node) return {};
   // A forked process that only opens files of its own needs no node.
   if (const NodeOrigin* parents = inherited.origin) {
-    return leads_elsewhere(name) ? Status() : open_node(self, parents->config);
+    return standard_root().leads_elsewhere(name) ? Status() : open_node(self, parents->config);
   }
   return Error(ErrorCode::kUnavailable,
                std::string(kNoNode) +

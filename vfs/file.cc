@@ -5,10 +5,10 @@
 #include <cstring>
 
 #include "db/capture/journal_capture.h"
+#include "env/per_process.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal.h"
 #include "vfs/answers.h"
-#include "vfs/elsewhere.h"
 
 namespace litefs {
 namespace {
@@ -16,6 +16,11 @@ namespace {
 using State = VfsFile::State;
 
 constinit std::atomic<int> open_count{0};
+
+// It is made before a process opens a file of its own, as that needs a node, and before it closes one of its parent's.
+struct InheritedFiles {
+  std::atomic<int> count{open_count.load()};
+};
 
 // SQLite unlinks a journal by its name, which does not tell the connection. Just before, on the same thread, it has
 // closed it; for a super-journal it has sent SQLITE_FCNTL_SYNC to each database. This is what those have asked for.
@@ -82,6 +87,7 @@ int close_file(sqlite3_file* f) {
   // A mutex may have been held when the process was forked.
   const int code = forked ? close() : apart_from_others(f, close);
   f->pMethods = nullptr;
+  if (forked) per_process<InheritedFiles>().count.fetch_sub(1);
   open_count.fetch_sub(1);
   // In a forked process nothing but the descriptor is ours; what leads to the node is left as it is.
   if (forked) return code;
@@ -264,7 +270,7 @@ int join_group(sqlite3_file* f, const char* super_journal) try {
   if (!super_journal) return SQLITE_OK;
   const State& state = state_of(f);
   const Durability wanted = state.durability->value_or(state.binding->options().durability.of(state.name.database));
-  if (!lies_elsewhere(super_journal)) {
+  if (state.binding->file_at(super_journal)) {
     if (*state.durability) of_group = wanted.and_also(of_group.value_or(Durability()));
     return SQLITE_OK;
   }
@@ -287,7 +293,7 @@ int control_file(sqlite3_file* f, int op, void* argument) {
     case SQLITE_FCNTL_VFSNAME: {
       const int code = methods_of(f).xFileControl(real_of(f), op, argument);
       char** name = static_cast<char**>(argument);
-      if (code == SQLITE_OK) *name = sqlite3_mprintf("litefs/%z", *name);
+      if (code == SQLITE_OK) *name = sqlite3_mprintf("%s/%z", state_of(f).binding->vfs_name().c_str(), *name);
       return code;
     }
     case SQLITE_FCNTL_SYNC:
@@ -435,7 +441,7 @@ bool VfsFile::has_successor() {
   return !there.ok() || there.value();
 }
 
-int open_files() { return open_count.load(); }
+bool has_inherited_files() { return per_process<InheritedFiles>().count > 0; }
 
 Status before_journal_commit(FileGate& gate, const FileName& journal) {
   std::optional<Durability>& asked = journal.kind == FileKind::kSuperJournal ? of_group : of_closed_journal;

@@ -49,8 +49,8 @@ struct VfsFile::State {
   std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };
 
-// Of this process, and of those that it was forked from while they were open.
-int open_files();
+// Whether files are open that were so when this process was forked.
+bool has_inherited_files();
 
 // Asks for the commit that this thread is about to make by ending a journal, or unlinking a super-journal.
 Status before_journal_commit(FileGate& gate, const FileName& journal);

@@ -211,7 +211,9 @@ constexpr Function kFunctions[] = {{"litefs_role", 0, 0, role},
 void run(sqlite3_context* context, int argument_count, sqlite3_value** arguments) {
   const auto& function = *static_cast<const Function*>(sqlite3_user_data(context));
   try {
-    Result<std::shared_ptr<Binding>> binding = node_for(nullptr);
+    const bool names_schema = function.run == backup_sync && argument_count > 0;
+    const auto* schema = names_schema ? reinterpret_cast<const char*>(sqlite3_value_text(arguments[0])) : nullptr;
+    Result<std::shared_ptr<Binding>> binding = node_of(sqlite3_context_db_handle(context), schema);
     Status done = binding.ok() ? function.run({context, argument_count, arguments, &binding.value()->handle()})
                                : Status(binding.error());
     if (done.ok()) return;

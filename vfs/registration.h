@@ -1,7 +1,7 @@
-// The VFS's registration with SQLite, and the node that it stands for; there is one of each in a process.
+// The VFSs that are registered with SQLite, one for each name, and the nodes that they stand for.
 //
-// The VFS may be registered without a node: an open is then refused, unless a starter gives it one. Thread rule: any
-// thread. Lock order: the starter's own lock, the registration's, SQLite's.
+// The standard one, "litefs", may be registered without a node: an open is then refused, unless a starter gives it one.
+// Thread rule: any thread. Lock order: the starter's own lock, the registration's, SQLite's.
 #pragma once
 
 #include <chrono>
@@ -10,6 +10,7 @@
 #include "base/mutex.h"
 #include "base/result.h"
 #include "vfs/binding.h"
+#include "vfs/elsewhere.h"
 
 namespace litefs {
 
@@ -23,14 +24,19 @@ using NodeStarter = Status (*)(const char* name);
 // Whether SQLite's VFS "litefs" is another copy of this library's: the extension in a program that is linked with the
 // library, or the reverse.
 bool is_taken();
-// SQLite's results: SQLITE_BUSY: it is; SQLITE_ERROR: it has no VFS "unix" of version 3.
+// Registers the standard VFS. SQLite's results: SQLITE_BUSY: it is taken; SQLITE_ERROR: it has no VFS "unix" of
+// version 3.
 int register_vfs(bool make_default, NodeStarter starter);
-// SQLITE_BUSY: another node is bound. `node` is open. Closing it unbinds it, and fails while files are open by the VFS.
+// SQLITE_BUSY: another node has its name. `node` is open. Closing it unbinds it, and fails while files are open by the
+// VFS.
 int bind_node(litefs_node* node);
 // SQLITE_BUSY: files are open. Takes the VFS away too, where there is no starter.
 int unregister_node(litefs_node* node);
-// The node, for the open of a name or for something else (null). While it is held the node cannot be closed.
-Result<std::shared_ptr<Binding>> node_for(const char* name);
+// The node that a connection's functions are about (sqlite3_litefs_functions), or that of its database `schema` if it
+// has such a one. While it is held the node cannot be closed.
+Result<std::shared_ptr<Binding>> node_of(sqlite3* db, const char* schema = nullptr);
+// Of the standard VFS.
+const DatabasesRoot& standard_root();
 
 // Calls under way that need the node's threads, for a process that ends: its node may stop while files are open, but
 // not while one of these is under way, and none begins afterwards.

@@ -76,6 +76,7 @@ constexpr Table kTables[] = {
 struct OpenTable {
   sqlite3_vtab base;
   const Table* table;
+  sqlite3* db;
 };
 
 struct Cursor {
@@ -90,7 +91,7 @@ int connect(sqlite3* db, void* table, int, const char* const*, sqlite3_vtab** ou
   const auto* connected = static_cast<const Table*>(table);
   const int code = sqlite3_declare_vtab(db, connected->declaration);
   if (code != SQLITE_OK) return code;
-  auto* open = new (std::nothrow) OpenTable{{}, connected};
+  auto* open = new (std::nothrow) OpenTable{{}, connected, db};
   if (!open) return SQLITE_NOMEM;
   *out = &open->base;
   return SQLITE_OK;
@@ -119,8 +120,8 @@ int close_cursor(sqlite3_vtab_cursor* cursor) {
   return SQLITE_OK;
 }
 
-Status fill(const Table& table, Rows& rows) {
-  const std::shared_ptr<Binding> binding = TRY(node_for(nullptr));
+Status fill(const Table& table, sqlite3* db, Rows& rows) {
+  const std::shared_ptr<Binding> binding = TRY(node_of(db));
   NodeUser user(node_users());
   if (!user) return Error(ErrorCode::kCancelled, kEnding);
   litefs_node* node = &binding->handle();
@@ -129,11 +130,12 @@ Status fill(const Table& table, Rows& rows) {
 }
 
 int filter(sqlite3_vtab_cursor* cursor, int, const char*, int, sqlite3_value**) {
-  const Table& table = *reinterpret_cast<OpenTable*>(cursor->pVtab)->table;
+  const OpenTable& open = *reinterpret_cast<OpenTable*>(cursor->pVtab);
+  const Table& table = *open.table;
   try {
     of(cursor)->rows.clear();
     of(cursor)->at = 0;
-    Status filled = fill(table, of(cursor)->rows);
+    Status filled = fill(table, open.db, of(cursor)->rows);
     if (filled.ok()) return SQLITE_OK;
     sqlite3_free(cursor->pVtab->zErrMsg);
     cursor->pVtab->zErrMsg = sqlite3_mprintf("%s: %s", table.name, filled.error().message().c_str());

@@ -11,7 +11,7 @@
 #include "http/message.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
-#include "vfs/elsewhere.h"
+#include "vfs/registration.h"
 
 namespace litefs {
 namespace {
@@ -82,9 +82,10 @@ Result<int> path_of_uri(const UriVfs& self, std::string_view uri, int size, char
 }
 
 int path_of_plain_name(const UriVfs& self, const char* name, int size, char* out) {
-  if (self.names_are_ours && !leads_elsewhere(name)) return self.litefs->xFullPathname(self.litefs, name, size, out);
+  if (self.names_are_ours && !standard_root().leads_elsewhere(name))
+    return self.litefs->xFullPathname(self.litefs, name, size, out);
   const int code = self.real->xFullPathname(self.real, name, size, out);
-  if ((code != SQLITE_OK && code != SQLITE_OK_SYMLINK) || lies_elsewhere(out)) return code;
+  if ((code != SQLITE_OK && code != SQLITE_OK_SYMLINK) || standard_root().lies_elsewhere(out)) return code;
   // A file of the node's is opened through the node, however it was named.
   const int ours = self.litefs->xFullPathname(self.litefs, sqlite_name(out, {}).get(), size, out);
   return ours == SQLITE_OK ? code : ours;
@@ -122,7 +123,7 @@ Status accept_uri_names() {
   if (!litefs || !real || (before != litefs && before != real)) {
     return Error(ErrorCode::kUnsupported, "the program has a default VFS of its own, which would be put aside");
   }
-  // The other methods of "litefs" do not look at the VFS that they are called with.
+  // The other methods of "litefs" find its node by pAppData, which is copied.
   static UriVfs one{*litefs, litefs, real, before == litefs};
   one.base.zName = kUriVfsName;
   one.base.xFullPathname = uri_full_pathname;

@@ -1,17 +1,17 @@
-// The SQLite VFS "litefs": a shim over "unix" (litefs/litefs.h: sqlite3_litefs_register).
+// The SQLite VFS of a node: a shim over "unix" (litefs/litefs.h: sqlite3_litefs_register).
 //
 // What it is asked to open of a database lies in DATA/db and is opened by "unix", whose file is then behind ours
-// (vfs/file.h); temporary files are "unix"'s alone. There is one registration in a process, as SQLite has one list of
-// VFSs and may hold on to one of them at any time: so it is never freed. A forked process has no node until it binds
-// one.
+// (vfs/file.h); temporary files are "unix"'s alone. A process has one VFS for each name that its nodes have had. SQLite
+// may hold on to a VFS at any time, so none is ever freed. A forked process has no node until it binds one.
+#include <algorithm>
 #include <atomic>
+#include <map>
 
-#include "env/owned_descriptor.h"
+#include "env/per_process.h"
+#include "import/upload_import.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
-#include "import/upload_import.h"
 #include "vfs/answers.h"
-#include "vfs/elsewhere.h"
 #include "vfs/file.h"
 #include "vfs/guest_hooks.h"
 #include "vfs/past_file.h"
@@ -20,71 +20,88 @@
 namespace litefs {
 namespace {
 
-constexpr const char* kVfsName = "litefs";
-
-// What SQLite's list of VFSs leads to.
-struct Registered {
+// What SQLite's list of VFSs leads to. They are a list without a lock, which a forked process goes on with.
+struct NamedVfs {
+  const std::string name;
+  NamedVfs* const next;
   sqlite3_vfs vfs{};
-  sqlite3_vfs* real = nullptr;  // set before the first file is opened, then constant
+  DatabasesRoot root{};
 };
 
-Registered& registered() {
-  static Registered& one = *new Registered;
-  return one;
+constinit std::atomic<NamedVfs*> first_vfs{nullptr};
+constinit std::atomic<sqlite3_vfs*> unix_vfs{nullptr};  // set before the first file is opened
+
+sqlite3_vfs* real_vfs() { return unix_vfs; }
+
+NamedVfs& vfs_named(const std::string& name) {
+  for (NamedVfs* first = first_vfs;;) {
+    for (NamedVfs* one = first; one; one = one->next) {
+      if (one->name == name) return *one;
+    }
+    auto made = std::unique_ptr<NamedVfs>(new NamedVfs{name, first});
+    if (first_vfs.compare_exchange_strong(first, made.get())) return *made.release();
+  }
 }
 
-sqlite3_vfs* real_vfs() { return registered().real; }
+NamedVfs& named_of(sqlite3_vfs* vfs) { return *static_cast<NamedVfs*>(vfs->pAppData); }
 
-// The node that it is registered for in this process. A forked one has a Registration of its own: the mutex of before
-// may have been held when it was made.
+// The nodes that they are registered for in this process.
 struct Registration {
   explicit Registration(const Registration* parents)
       : forked(parents != nullptr), starter(parents ? parents->starter.load() : nullptr) {}
 
-  const uint32_t generation = fork_generation();
   const bool forked;  // and before the fork there was one
   Mutex mutex;
-  std::shared_ptr<Binding> binding GUARDED_BY(mutex);  // null: no node
+  std::map<const NamedVfs*, std::shared_ptr<Binding>> bindings GUARDED_BY(mutex);
   std::atomic<NodeStarter> starter;
   NodeUsers users;
 
-  std::shared_ptr<Binding> bound() {
+  // Null: no node.
+  std::shared_ptr<Binding> bound(const NamedVfs& vfs) {
     MutexLock lock(mutex);
-    return binding;
+    const auto found = bindings.find(&vfs);
+    return found == bindings.end() ? nullptr : found->second;
   }
 };
 
-Registration& registration() {
-  static constinit std::atomic<Registration*> current{nullptr};
-  Registration* now = current.load();
-  while (!now || now->generation != fork_generation()) {
-    auto next = std::make_unique<Registration>(now);
-    if (current.compare_exchange_strong(now, next.get())) return *next.release();
-  }
-  return *now;
-}
+Registration& registration() { return per_process<Registration>(); }
 
 const char* no_node() {
   return registration().forked ? "this process was forked from the one that opened the node, and has none of its own"
                                : kNoNode;
 }
 
-// ---- files that are none of the node's ----
-
-// Only who names no VFS, and has this one all the same, may mean other files than the node's.
-bool is_default() { return sqlite3_vfs_find(nullptr) == &registered().vfs; }
-
-// `name` as SQLite has it, with its URI parameters behind it.
-bool names_elsewhere(const char* name) {
-  return name && is_default() && !sqlite3_uri_parameter(name, "vfs") && leads_elsewhere(name);
+// For the open of a name, or for something else (null).
+Result<std::shared_ptr<Binding>> node_for(const NamedVfs& vfs, const char* name) {
+  if (NodeStarter starter = registration().starter) TRY(starter(name));
+  std::shared_ptr<Binding> binding = registration().bound(vfs);
+  if (!binding) return Error(ErrorCode::kUnavailable, no_node());
+  return binding;
 }
 
-void log_elsewhere(const std::shared_ptr<Binding>& binding, const char* name) {
-  if (!binding || !is_first_elsewhere()) return;
+// ---- files that are none of the node's ----
+
+// `name` as SQLite has it, with its URI parameters behind it. Only who names no VFS, and has this one all the same, may
+// mean other files than the node's.
+bool names_elsewhere(const NamedVfs& vfs, const char* name) {
+  return name && sqlite3_vfs_find(nullptr) == &vfs.vfs && !sqlite3_uri_parameter(name, "vfs") &&
+         vfs.root.leads_elsewhere(name);
+}
+
+// For xFullPathname. `binding` may be null.
+int path_elsewhere(const std::shared_ptr<Binding>& binding, const char* name, int size, char* out) {
+  const int code = real_vfs()->xFullPathname(real_vfs(), name, size, out);
+  if (code != SQLITE_OK && code != SQLITE_OK_SYMLINK) return code;
+  for (const NamedVfs* other = first_vfs; other; other = other->next) {
+    if (!other->root.lies_elsewhere(out) && registration().bound(*other))
+      return refuse(SQLITE_CANTOPEN, name, "it is a file of another node, whose VFS is '" + other->name + "'");
+  }
+  if (!binding || !is_first_elsewhere()) return code;
   binding->log()
       .info("databases outside of the node's directory are SQLite's own, and not replicated; this is the first")
       .kv("file", name)
       .kv("directory", binding->root());
+  return code;
 }
 
 // ---- opening ----
@@ -197,17 +214,17 @@ int open_ours(const std::shared_ptr<Binding>& binding, const char* path, VfsFile
   return SQLITE_OK;
 }
 
-int open_file(sqlite3_vfs*, const char* path, sqlite3_file* f, int flags, int* out_flags) {
+int open_file(sqlite3_vfs* vfs, const char* path, sqlite3_file* f, int flags, int* out_flags) {
   VfsFile* file = reinterpret_cast<VfsFile*>(f);
   file->base.pMethods = nullptr;
   constexpr int kOurs = SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL | SQLITE_OPEN_SUPER_JOURNAL;
   // Ours is larger, so a file of "unix" alone fits in its place.
   // A database elsewhere has come through xFullPathname; what belongs to it lies beside it.
   const bool is_past = (flags & SQLITE_OPEN_MAIN_DB) && names_past(path);
-  if (!path || !(flags & kOurs) || (!is_past && lies_elsewhere(path)))
+  if (!path || !(flags & kOurs) || (!is_past && named_of(vfs).root.lies_elsewhere(path)))
     return real_vfs()->xOpen(real_vfs(), path, f, flags, out_flags);
   try {
-    std::shared_ptr<Binding> binding = registration().bound();
+    std::shared_ptr<Binding> binding = registration().bound(named_of(vfs));
     if (!binding) return refuse(SQLITE_CANTOPEN, path, no_node());
     if (binding->forked()) {
       return refuse(SQLITE_CANTOPEN, path, "this process was forked from the one that opened the node");
@@ -248,10 +265,10 @@ int delete_ours(Binding& binding, const FileName& name, const char* path, int sy
   return code;
 }
 
-int delete_file(sqlite3_vfs*, const char* path, int sync) {
+int delete_file(sqlite3_vfs* vfs, const char* path, int sync) {
   try {
-    if (lies_elsewhere(path)) return real_vfs()->xDelete(real_vfs(), path, sync);
-    std::shared_ptr<Binding> binding = registration().bound();
+    if (named_of(vfs).root.lies_elsewhere(path)) return real_vfs()->xDelete(real_vfs(), path, sync);
+    std::shared_ptr<Binding> binding = registration().bound(named_of(vfs));
     // Only a connection of before a fork can be there without one.
     if (!binding) return refuse(SQLITE_IOERR_DELETE, path, no_node());
     std::optional<FileName> name = binding->file_at(path);
@@ -263,14 +280,12 @@ int delete_file(sqlite3_vfs*, const char* path, int sync) {
   }
 }
 
-int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
+int full_pathname(sqlite3_vfs* vfs, const char* name, int size, char* out) {
   try {
-    Result<std::shared_ptr<Binding>> binding = node_for(name);
+    Result<std::shared_ptr<Binding>> binding = node_for(named_of(vfs), name);
     const bool is_past = names_past(name);
-    if (!is_past && names_elsewhere(name)) {
-      log_elsewhere(binding.ok() ? binding.value() : nullptr, name);
-      return real_vfs()->xFullPathname(real_vfs(), name, size, out);
-    }
+    if (!is_past && names_elsewhere(named_of(vfs), name))
+      return path_elsewhere(binding.ok() ? binding.value() : nullptr, name, size, out);
     if (!binding.ok()) return refuse(SQLITE_CANTOPEN, name, binding.error().message());
     Result<Binding::DatabasePath> found =
         is_past ? past_path(*binding.value(), name) : binding.value()->database_path(name);
@@ -309,11 +324,16 @@ const char* next_system_call(sqlite3_vfs*, const char* name) { return real_vfs()
 
 // ---- registration ----
 
-void fill(sqlite3_vfs& vfs, sqlite3_vfs& real) {
+// Under the registration's mutex.
+void stand_on(NamedVfs& named, sqlite3_vfs& real) {
+  sqlite3_vfs& vfs = named.vfs;
+  if (vfs.zName) return;
+  unix_vfs = &real;
   vfs.iVersion = 3;
   vfs.szOsFile = static_cast<int>(sizeof(VfsFile)) + real.szOsFile;
   vfs.mxPathname = real.mxPathname;
-  vfs.zName = kVfsName;
+  vfs.zName = named.name.c_str();
+  vfs.pAppData = &named;
   vfs.xOpen = open_file;
   vfs.xDelete = delete_file;
   vfs.xAccess = access_file;
@@ -332,34 +352,39 @@ void fill(sqlite3_vfs& vfs, sqlite3_vfs& real) {
   vfs.xNextSystemCall = next_system_call;
 }
 
+bool is_anothers(const NamedVfs& vfs) {
+  const sqlite3_vfs* there = sqlite3_vfs_find(vfs.name.c_str());
+  return there && there != &vfs.vfs;
+}
+
 // As register_vfs. Not under the registration's mutex: SQLite may begin here,
 // and what SQLITE_EXTRA_INIT names may register, too.
-int find_real(sqlite3_vfs*& real) {
+int find_real(const NamedVfs& vfs, sqlite3_vfs*& real) {
   if (const int code = initialize_sqlite(); code != SQLITE_OK) return code;
-  if (is_taken()) return SQLITE_BUSY;
+  if (is_anothers(vfs)) return SQLITE_BUSY;
   real = sqlite3_vfs_find("unix");
   return real && real->iVersion >= 3 ? SQLITE_OK : SQLITE_ERROR;
 }
 
-void stand_on(sqlite3_vfs* real) {
-  Registered& vfs = registered();
-  if (vfs.vfs.zName) return;
-  vfs.real = real;
-  fill(vfs.vfs, *real);
+int refuse_name(litefs_node& node) {
+  return node.fail(SQLITE_BUSY, "this process has a VFS '" + node.access()->vfs_name() +
+                                    "' already: give each node a litefs_options.vfs_name of its own");
 }
 
 int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
-  if (one.binding) return &one.binding->handle() == &node ? SQLITE_OK : SQLITE_BUSY;
-  // Inherited ones: SQLite would take the locks that the parent has by them for this process's.
-  if (open_files() > 0) return SQLITE_BUSY;
-  if (node.access()->is_guest()) {
-    sqlite3_vfs* const unix_vfs = sqlite3_vfs_find("unix");
-    if (!unix_vfs || unix_vfs->iVersion < 3) return SQLITE_ERROR;
-    install_hooks(*unix_vfs, node.access()->options().data_dir);
-  }
-  one.binding = std::make_shared<Binding>(node);
-  set_databases_root(one.binding->root());
   NodeAccess& access = *node.access();
+  NamedVfs& vfs = vfs_named(access.vfs_name());
+  if (const auto found = one.bindings.find(&vfs); found != one.bindings.end())
+    return &found->second->handle() == &node ? SQLITE_OK : refuse_name(node);
+  // SQLite would take the locks that the parent has by them for this process's.
+  if (has_inherited_files()) return node.fail(SQLITE_BUSY, "connections of before the fork are still open");
+  if (access.is_guest()) {
+    sqlite3_vfs* const real = sqlite3_vfs_find("unix");
+    if (!real || real->iVersion < 3) return SQLITE_ERROR;
+    install_hooks(*real, access.options().data_dir);
+  }
+  vfs.root.set(access.root());
+  one.bindings.emplace(&vfs, std::make_shared<Binding>(node));
   access.importer().set([&access](const ImportJob& job) { return import_upload(access, job); });
   node.set_before_close([&node]() -> Status {
     if (unregister_node(&node) == SQLITE_OK) return {};
@@ -368,21 +393,38 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
   return SQLITE_OK;
 }
 
-}  // namespace
-
-bool is_taken() {
-  const sqlite3_vfs* there = sqlite3_vfs_find(kVfsName);
-  return there && there != &registered().vfs;
+// Null: the connection has no such database, or it was opened by another VFS.
+const NamedVfs* vfs_of_schema(sqlite3* db, const char* schema) {
+  sqlite3_vfs* vfs = nullptr;
+  if (sqlite3_file_control(db, schema, SQLITE_FCNTL_VFS_POINTER, static_cast<void*>(&vfs)) != SQLITE_OK) return nullptr;
+  return vfs && vfs->xDelete == delete_file ? &named_of(vfs) : nullptr;
 }
 
-int register_vfs(bool make_default, NodeStarter starter) {
-  sqlite3_vfs* real = nullptr;
-  if (const int code = find_real(real); code != SQLITE_OK) return code;
+// For a connection that has no database of a node.
+Result<const NamedVfs*> implied_vfs() {
+  const NamedVfs* standard = &vfs_named(kStandardVfsName);
   Registration& one = registration();
   MutexLock lock(one.mutex);
-  stand_on(real);
+  if (one.bindings.empty() || one.bindings.contains(standard)) return standard;
+  if (one.bindings.size() == 1) return one.bindings.begin()->first;
+  return Error(ErrorCode::kInvalid, "this process has several nodes, and the connection has a database of none");
+}
+
+}  // namespace
+
+bool is_taken() { return is_anothers(vfs_named(kStandardVfsName)); }
+
+const DatabasesRoot& standard_root() { return vfs_named(kStandardVfsName).root; }
+
+int register_vfs(bool make_default, NodeStarter starter) {
+  NamedVfs& vfs = vfs_named(kStandardVfsName);
+  sqlite3_vfs* real = nullptr;
+  if (const int code = find_real(vfs, real); code != SQLITE_OK) return code;
+  Registration& one = registration();
+  MutexLock lock(one.mutex);
+  stand_on(vfs, *real);
   one.starter = starter;
-  return sqlite3_vfs_register(&registered().vfs, make_default);
+  return sqlite3_vfs_register(&vfs.vfs, make_default);
 }
 
 int bind_node(litefs_node* node) {
@@ -398,21 +440,24 @@ int unregister_node(litefs_node* node) {
   const ImporterSlot::Suspension no_imports(node->access()->importer());
   Registration& one = registration();
   MutexLock lock(one.mutex);
-  if (!one.binding || &one.binding->handle() != node) return SQLITE_OK;
+  const auto found = std::ranges::find_if(one.bindings, [&](auto& entry) { return &entry.second->handle() == node; });
+  if (found == one.bindings.end()) return SQLITE_OK;
   // Every open file has it, and whoever is about to open one.
-  if (one.binding.use_count() > 1) return SQLITE_BUSY;
+  if (found->second.use_count() > 1) return SQLITE_BUSY;
   // Whoever could start a node again still needs it. And a process that ends asks nothing of SQLite any more.
-  if (!one.starter) sqlite3_vfs_unregister(&registered().vfs);
-  one.binding.reset();
+  if (!one.starter) sqlite3_vfs_unregister(&vfs_named(found->first->name).vfs);
+  one.bindings.erase(found);
   node->access()->importer().set(nullptr);
   return SQLITE_OK;
 }
 
-Result<std::shared_ptr<Binding>> node_for(const char* name) {
-  if (NodeStarter starter = registration().starter) TRY(starter(name));
-  std::shared_ptr<Binding> binding = registration().bound();
-  if (!binding) return Error(ErrorCode::kUnavailable, no_node());
-  return binding;
+Result<std::shared_ptr<Binding>> node_of(sqlite3* db, const char* schema) {
+  const NamedVfs* vfs = schema ? vfs_of_schema(db, schema) : nullptr;
+  for (int i = 0; !vfs && sqlite3_db_name(db, i); ++i) {
+    if (i != 1) vfs = vfs_of_schema(db, sqlite3_db_name(db, i));  // 1 is "temp"
+  }
+  if (!vfs) vfs = TRY(implied_vfs());
+  return node_for(*vfs, nullptr);
 }
 
 NodeUsers& node_users() { return registration().users; }
@@ -428,9 +473,11 @@ extern "C" int sqlite3_litefs_register(litefs_node* node, int make_default) {
 extern "C" int sqlite3_litefs_register_checked(litefs_node* node, int make_default, sqlite3_vfs* (*find)(const char*)) {
   if (!node || node->forked()) return node ? SQLITE_ERROR : SQLITE_MISUSE;
   if (!node->access()) return SQLITE_MISUSE;
-  sqlite3_vfs* real = nullptr;
-  if (const int code = find_real(real); code != SQLITE_OK) return code;
   try {
+    NamedVfs& vfs = vfs_named(node->access()->vfs_name());
+    sqlite3_vfs* real = nullptr;
+    if (const int code = find_real(vfs, real); code != SQLITE_OK)
+      return code == SQLITE_BUSY ? refuse_name(*node) : code;
     if (find && find("unix") != real) {
       return node->fail(SQLITE_MISUSE,
                         "the program and liblitefs have different copies of SQLite, so nothing would be replicated: "
@@ -439,8 +486,8 @@ extern "C" int sqlite3_litefs_register_checked(litefs_node* node, int make_defau
     Registration& one = registration();
     MutexLock lock(one.mutex);
     if (const int code = bind(one, *node); code != SQLITE_OK) return code;
-    stand_on(real);
-    return sqlite3_vfs_register(&registered().vfs, make_default);
+    stand_on(vfs, *real);
+    return sqlite3_vfs_register(&vfs.vfs, make_default);
   } catch (const std::bad_alloc&) {
     return SQLITE_NOMEM;
   }

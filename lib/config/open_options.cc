@@ -1,13 +1,15 @@
 #include "config/open_options.h"
 
+#include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
 
 #include "config/hostname.h"
+#include "config/layers.h"
 #include "config/security_keys.h"
-#include "config/values.h"
-#include "config/yaml_tree.h"
 #include "env/file.h"
 #include "env/process.h"
 #include "litefs/litefs.h"
@@ -29,11 +31,48 @@ class FunctionLogSink final : public LogSink {
 
 Error invalid_options(const std::string& why) { return Error(ErrorCode::kInvalid, why); }
 
-Result<Options> from_file(const litefs_options& given) {
-  if (given.data_dir || given.listen || given.hostname || given.primary_url || given.candidate != 0 ||
-      given.retention_ms != 0 || given.retention_bytes != 0) {
-    return invalid_options("with config_path the options from data_dir to retention_bytes must be 0");
+constexpr size_t kSettingsMax = 1000;
+constexpr size_t kVfsNameCharsMax = 64;
+// The most that a configuration can say.
+constexpr litefs_uint64 kRetentionBytesMax = 9'000'000'000'000'000;
+
+// Keys, and sections of keys, that only the program `litefs` heeds.
+struct CommandKey {
+  std::string_view name;
+  const char* why;
+};
+constexpr const char* kRunsNoCommand = "a linked node runs no command";
+constexpr const char* kLogsByFunction = "a linked node gives its log to litefs_options.log";
+constexpr const char* kHasNoPlainFiles = "a linked node's databases are written through its VFS, not as plain files";
+constexpr const char* kCopiesNoFiles = "a linked node copies no files but databases";
+constexpr CommandKey kCommandKeys[] = {
+    {"application.freeze-timeout", kRunsNoCommand},
+    {"application.local-databases", kRunsNoCommand},
+    {"application.local-files", kRunsNoCommand},
+    {"durability.unguarded-writers", kHasNoPlainFiles},
+    {"exec", kRunsNoCommand},
+    {"exit-on-error", "a linked node returns its errors"},
+    {"files", kCopiesNoFiles},
+    {"fuse", "a linked node has no mount"},
+    {"kubernetes", "a linked node changes no Service"},
+    {"log.format", kLogsByFunction},
+    {"log.timestamp", kLogsByFunction},
+    {"proxy", "a linked node runs no proxy"},
+    {"serve", kHasNoPlainFiles},
+    {"skip-sync", kRunsNoCommand},
+    {"tracing", kLogsByFunction},
+    {"user", "a linked node does not change its program's user"},
+};
+
+// Null: a linked node heeds the key.
+const char* why_unheeded(const std::string& key) {
+  for (const CommandKey& known : kCommandKeys) {
+    if (key == known.name || key.starts_with(std::string(known.name) + ".")) return known.why;
   }
+  return nullptr;
+}
+
+OptionsContext context_of_process() {
   OptionsContext context;
   context.variable = [](const std::string& name) -> std::optional<std::string> {
     const char* value = std::getenv(name.c_str());
@@ -44,68 +83,138 @@ Result<Options> from_file(const litefs_options& given) {
   context.working_directory = std::filesystem::current_path(removed).string();
   context.needs_mount = false;
   context.secret = secret_in_environment();
-  const Bytes text = TRY(posix_file_system()->read_all(given.config_path, kYamlBytesMax));
-  Options options = TRY(parse_options(std::string(text.begin(), text.end()), given.config_path, context));
-  options.fuse_dir.clear();
-  return options;
+  return context;
 }
 
-// The member's own parser, whose error is about the value.
-template <class T>
-Result<T> parsed(const char* member, const char* value, Result<T> (*parse)(const std::string&)) {
-  Result<T> result = parse(value);
-  return result.ok() ? std::move(result) : Result<T>(result.error().with_context(member));
+YamlNode literal_value(std::string text) {
+  YamlNode value;
+  value.kind = YamlNode::Kind::kScalar;
+  value.opener = '"';
+  value.text = std::move(text);
+  return value;
 }
 
-Result<Options> from_members(const litefs_options& given) {
-  Options options;
-  if (!given.data_dir || !*given.data_dir)
+Status add_members(const litefs_options& given, ConfigLayers& layers) {
+  const auto add = [&](const char* member, const char* key, std::string text) {
+    layers.settings.push_back({member, key, literal_value(std::move(text))});
+  };
+  if (given.data_dir) {
+    std::error_code error;
+    const std::string path = *given.data_dir ? std::filesystem::absolute(given.data_dir, error).string() : "";
+    if (error) return invalid_options("data_dir is relative, and the working directory is unknown: " + error.message());
+    add("data_dir", "data.dir", path);
+  }
+  if (given.listen) add("listen", "http.addr", given.listen);
+  if (given.hostname && !*given.hostname) return invalid_options("hostname is empty");
+  if (given.hostname) add("hostname", "lease.hostname", given.hostname);
+  if (given.primary_url && !*given.primary_url) return invalid_options("primary_url is empty");
+  if (given.primary_url) add("primary_url", "lease.advertise-url", given.primary_url);
+  if (given.primary_url || given.candidate != 0)
+    add("candidate", "lease.candidate", given.candidate != 0 ? "true" : "false");
+  if (given.retention_ms != 0) add("retention_ms", "data.retention", std::to_string(given.retention_ms) + "ms");
+  if (given.retention_bytes != 0)
+    add("retention_bytes", "data.retention-size", std::to_string(std::min(given.retention_bytes, kRetentionBytesMax)));
+  return {};
+}
+
+Status add_settings(const litefs_options& given, ConfigLayers& layers) {
+  if (given.setting_count > kSettingsMax) return invalid_options("setting_count is over 1000");
+  if (given.setting_count != 0 && !given.settings) return invalid_options("settings is NULL");
+  for (size_t i = 0; i < given.setting_count; ++i) {
+    const litefs_setting& setting = given.settings[i];
+    const std::string name = "settings[" + std::to_string(i) + "]";
+    if (!setting.key || !*setting.key) return invalid_options(name + " has no key");
+    std::optional<YamlNode> value;
+    if (setting.value) {
+      const std::string text = setting.value;
+      const bool is_yaml =
+          (text.starts_with('[') && text.ends_with(']')) || (text.starts_with('{') && text.ends_with('}'));
+      value = is_yaml ? TRY(parse_yaml(text, name)) : literal_value(text);
+    }
+    layers.settings.push_back({name, setting.key, std::move(value)});
+  }
+  return {};
+}
+
+Result<ConfigLayers> layers_of(const litefs_options& given) {
+  ConfigLayers layers;
+  if (given.config_path) {
+    const Bytes text = TRY(posix_file_system()->read_all(given.config_path, kYamlBytesMax));
+    layers.texts.push_back({given.config_path, std::string(text.begin(), text.end())});
+  }
+  if (given.config_text && *given.config_text) layers.texts.push_back({"config_text", given.config_text});
+  TRY(add_members(given, layers));
+  TRY(add_settings(given, layers));
+  return layers;
+}
+
+// A file may be the command's too, so its keys for the command pass. What the program itself says must have an effect.
+void judge_command_keys(const std::map<std::string, int>& key_lines, bool has_file, ConfigReport& report) {
+  for (const auto& [key, line] : key_lines) {
+    const char* const why = report.values.contains(key) ? why_unheeded(key) : nullptr;
+    if (!why) continue;
+    const bool is_in_file = has_file && line < ConfigLayers::lines_before(1);
+    report.findings.push_back({is_in_file ? ConfigFinding::Severity::kNote : ConfigFinding::Severity::kError, line, key,
+                               std::string("is for the program 'litefs': ") + why});
+  }
+}
+
+// Without these the defaults of a file would make a primary in /var/lib/litefs of a program that has said nothing.
+Status check_required(const litefs_options& given, const ConfigReport& report) {
+  if (given.config_path) return {};
+  if (!report.values.contains("data.dir"))
     return invalid_options("data_dir is missing; it names the directory for the data");
-  std::error_code error;
-  options.data_dir = std::filesystem::absolute(given.data_dir, error).lexically_normal().string();
-  if (error) return invalid_options("data_dir is relative, and the working directory is unknown: " + error.message());
-  while (options.data_dir.size() > 1 && options.data_dir.back() == '/') options.data_dir.pop_back();
-  if (given.listen) options.listen = TRY(parsed("listen", given.listen, parse_listen_address));
-  options.hostname = given.hostname ? given.hostname : machine_hostname();
-  if (options.hostname.empty() || options.hostname.size() > 255)
-    return invalid_options("hostname has not 1 to 255 characters");
-  if (const Status fits = check_hostname(options.hostname); !fits.ok())
-    return invalid_options("hostname " + fits.error().message());
-  options.candidate = given.candidate != 0;
-  if (given.primary_url) {
-    options.primary = TRY(parsed("primary_url", given.primary_url, parse_http_url));
-  } else if (options.candidate) {
-    options.primary = {options.hostname, options.listen.port};
-  } else {
-    return invalid_options("primary_url is missing; a replica finds the primary by it, as http://host:20202");
-  }
-  if (given.retention_ms > static_cast<litefs_uint64>(kDurationMsMax))
-    return invalid_options("retention_ms is too large");
-  if (given.retention_ms != 0) options.retention_ms = static_cast<int64_t>(given.retention_ms);
-  if (given.retention_bytes != 0) options.retention_bytes = given.retention_bytes;
-  options.retention_bytes_given = given.retention_bytes != 0;
-  TRY(take_secret_variable(secret_in_environment(), options.security));
-  if (given.primary_url && std::string_view(given.primary_url).starts_with("https://") && !options.security.is_on()) {
-    return invalid_options("primary_url has https://, and TLS needs LITEFS_SECRET");
-  }
-  return options;
+  if (given.config_text || given.setting_count != 0 || given.primary_url || given.candidate != 0) return {};
+  return invalid_options("primary_url is missing; a replica finds the primary by it, as http://host:20202");
+}
+
+Result<std::string> vfs_name_of(const litefs_options& given) {
+  const std::string name = given.vfs_name ? given.vfs_name : kStandardVfsName;
+  // So it needs no escapes in a URI.
+  const auto is_plain = [](unsigned char c) {
+    return c < 128 && (std::isalnum(c) || c == '-' || c == '_' || c == '.');
+  };
+  if (!name.empty() && name.size() <= kVfsNameCharsMax && std::ranges::all_of(name, is_plain)) return name;
+  return invalid_options("vfs_name has not 1 to 64 letters, digits, dots, dashes and underscores");
 }
 
 }  // namespace
 
-Result<OpenOptions> read_open_options(const litefs_options& given) {
+Result<OpenOptions> read_open_options(const litefs_options& callers) {
   // Grows with the versions: what an older caller does not have is 0.
   constexpr size_t kSizeMin = offsetof(litefs_options, log_level) + sizeof(int);
-  if (given.size < kSizeMin)
-    return invalid_options("options.size is " + std::to_string(given.size) + "; LITEFS_OPTIONS_INIT");
-  Options options = given.config_path ? TRY(from_file(given)) : TRY(from_members(given));
+  if (callers.size < kSizeMin)
+    return invalid_options("options.size is " + std::to_string(callers.size) + "; LITEFS_OPTIONS_INIT");
+  litefs_options given{};
+  std::memcpy(&given, &callers, std::min<size_t>(callers.size, sizeof given));
   if (given.log_level < 0 || given.log_level > LITEFS_LOG_ERROR)
     return invalid_options("log_level is none of LITEFS_LOG_…");
+  const ConfigLayers layers = TRY(layers_of(given));
+  std::map<std::string, int> key_lines;
+  ConfigReport report = check_layers(layers, context_of_process(), key_lines);
+  judge_command_keys(key_lines, given.config_path != nullptr, report);
+  std::string errors;
+  for (const ConfigFinding& finding : report.findings) {
+    if (finding.severity == ConfigFinding::Severity::kError)
+      errors += (errors.empty() ? "" : "\n") + layers.text_of(finding);
+  }
+  if (!errors.empty()) return invalid_options(errors);
+  TRY(check_required(given, report));
+  Options& options = report.options;
+  options.fuse_dir.clear();
   if (given.log_level != 0) options.log_level = static_cast<LogLevel>(given.log_level - LITEFS_LOG_DEBUG);
   std::shared_ptr<LogSink> sink =
       given.log ? std::make_shared<FunctionLogSink>(given.log, given.log_context) : null_log_sink();
-  Log log(std::move(sink), options.log_level);
-  return OpenOptions{std::move(options), log};
+  const Log log(std::move(sink), options.log_level);
+  for (const ConfigFinding& finding : report.findings) {
+    if (finding.severity == ConfigFinding::Severity::kWarning) {
+      log.warning("the configuration may not be what was meant").kv("detail", layers.text_of(finding));
+    } else {
+      log.info("a note on the configuration").kv("detail", layers.text_of(finding));
+    }
+  }
+  std::string vfs_name = TRY(vfs_name_of(given));
+  return OpenOptions{std::move(options), log, std::move(vfs_name)};
 }
 
 }  // namespace litefs

@@ -1,4 +1,5 @@
-// From the C interface's options to the node's: from their own members, or from the configuration file that they name.
+// From the C interface's options to the node's. The file that they name, their text, their members and their settings
+// are the layers of one configuration (layers.h).
 // Thread rule: plain values; the log's sink is called from any thread.
 #pragma once
 
@@ -9,12 +10,16 @@ struct litefs_options;
 
 namespace litefs {
 
+inline constexpr const char* kStandardVfsName = "litefs";
+
 struct OpenOptions {
   Options options;
   Log log;
+  std::string vfs_name = kStandardVfsName;
 };
 
-// kInvalid: a member is wrong or missing; kNotFound: there is no such file.
+// Logs what `litefs config` would warn of. kInvalid: a member or a key is wrong or missing; kNotFound: there is no such
+// file.
 Result<OpenOptions> read_open_options(const litefs_options& given);
 
 }  // namespace litefs

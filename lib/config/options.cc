@@ -9,6 +9,7 @@
 #include "config/files_keys.h"
 #include "config/former_keys.h"
 #include "config/hostname.h"
+#include "config/layers.h"
 #include "config/program_keys.h"
 #include "config/proxy_keys.h"
 #include "config/security_keys.h"
@@ -38,18 +39,23 @@ class Reader : public ValueReader {
   static const std::array<Key, 23> kKeys;
 
   ConfigReport read(const std::string& text) {
-    // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
-    if (text.empty()) report(at(0, "", "the file is empty; 'litefs help mount' shows a first one"));
-    file_.text = text;
-    if (context_.variable) file_ = expand_file(text, variables());
-    Result<YamlNode> root = parse_yaml(file_.text, file_name_, file_.source_lines);
-    if (root.ok()) {
-      put_values_back(file_, root.value());
-      return read_tree(root.value());
+    const std::optional<YamlNode> root = parse(text, 0);
+    return root ? read_tree(*root) : result();
+  }
+
+  ConfigReport read(const ConfigLayers& layers, std::map<std::string, int>& key_lines) {
+    YamlNode root;
+    for (size_t i = 0; i < layers.texts.size(); ++i) {
+      std::optional<YamlNode> part = parse(layers.texts[i].text, ConfigLayers::lines_before(i));
+      if (!part) return result();
+      const bool has_keys = part->kind == YamlNode::Kind::kNull || part->kind == YamlNode::Kind::kMap;
+      if (!has_keys) return read_tree(*part);
+      i == 0 ? void(root = std::move(*part)) : lay_over(root, *part);
     }
-    for (const auto& [line, message] : file_.failures) report(at(line, "", message));
-    report(root.error());
-    return result();
+    layers.apply_settings(root);
+    ConfigReport done = read_tree(root);
+    key_lines = lines_;
+    return done;
   }
 
   ConfigReport read_without_variables(const YamlNode& root) {
@@ -77,6 +83,25 @@ class Reader : public ValueReader {
   }
 
  private:
+  // Nothing: it is no YAML, which has been reported.
+  std::optional<YamlNode> parse(const std::string& text, int lines_before) {
+    // As after `litefs config convert FILE > FILE`. The defaults would make a primary of any node.
+    if (text.empty()) report(at(0, "", "the file is empty; 'litefs help mount' shows a first one"));
+    ExpandedFile file;
+    file.text = text;
+    if (context_.variable) file = expand_file(text, variables());
+    for (int& line : file.source_lines) line += lines_before;
+    for (const int line : file.emptied_lines) emptied_lines_.insert(line + lines_before);
+    Result<YamlNode> root = parse_yaml(file.text, file_name_, file.source_lines);
+    if (root.ok()) {
+      put_values_back(file, root.value());
+      return std::move(root).value();
+    }
+    for (const auto& [line, message] : file.failures) report(at(line + lines_before, "", message));
+    report(root.error());
+    return std::nullopt;
+  }
+
   ConfigReport result() {
     ConfigReport done{file_name_, std::move(options_), std::move(findings_), std::move(values_)};
     done.sort_findings();
@@ -87,15 +112,16 @@ class Reader : public ValueReader {
     for (const YamlNode::Entry& entry : node.entries) {
       const std::string key = prefix + as_written(entry.key);
       auto [first, fresh] = lines_.emplace(key, entry.line);
+      const int first_line = first->second % ConfigLayers::kLinesEach;
       report(fresh ? one(prefix, key, entry)
-                   : at(entry.line, key, "given twice, first on line " + std::to_string(first->second)));
+                   : at(entry.line, key, "given twice, first on line " + std::to_string(first_line)));
     }
   }
 
   Status one(const std::string& prefix, const std::string& key, const YamlNode::Entry& entry) {
     const YamlNode& value = entry.value;
     const bool is_absent = value.kind == YamlNode::Kind::kNull;
-    if (is_section(key)) {
+    if (is_section_key(key)) {
       if (value.kind == YamlNode::Kind::kScalar) TRY(text(key, value));  // a variable may be what is wrong
       if (!is_absent && value.kind != YamlNode::Kind::kMap)
         return at(entry.line, key, "must hold keys of its own, indented below it");
@@ -103,7 +129,7 @@ class Reader : public ValueReader {
       return {};
     }
     if (std::find(names_.begin(), names_.end(), key) == names_.end()) return unknown(prefix, key, entry.line);
-    const bool is_emptied = file_.emptied_lines.contains(entry.line) || file_.emptied_lines.contains(value.line);
+    const bool is_emptied = emptied_lines_.contains(entry.line) || emptied_lines_.contains(value.line);
     if (is_absent && needs_value(key) && is_emptied) {
       return at(entry.line, key, "its variable is empty (${NAME:-text} gives a default)");
     }
@@ -124,14 +150,6 @@ class Reader : public ValueReader {
     set_in(changes_, ChangesKeys::keys());
     set_in(files_, FilesKeys::keys());
     return {};
-  }
-
-  bool is_section(const std::string& key) const {
-    const std::string prefix = key + ".";
-    for (const FormerKey& former : kFormerKeys) {
-      if (former.name.starts_with(prefix)) return true;
-    }
-    return std::any_of(names_.begin(), names_.end(), [&](const std::string& name) { return name.starts_with(prefix); });
   }
 
   Status unknown(const std::string& prefix, const std::string& key, int line) {
@@ -266,7 +284,7 @@ class Reader : public ValueReader {
   }
 
   const std::vector<std::string> names_ = configuration_keys();
-  ExpandedFile file_;
+  std::set<int> emptied_lines_;  // where a variable has left nothing
   std::map<std::string, std::string> values_;
   Options options_;
   ProgramKeys program_{*this, options_};
@@ -329,6 +347,11 @@ std::vector<std::string> configuration_keys() {
 
 ConfigReport check_options(const std::string& text, const std::string& file_name, const OptionsContext& context) {
   return Reader(file_name, context).read(text);
+}
+
+ConfigReport check_layers(const ConfigLayers& layers, const OptionsContext& context,
+                          std::map<std::string, int>& key_lines) {
+  return Reader("options", context).read(layers, key_lines);
 }
 
 ConfigReport check_tree(const YamlNode& root, const std::string& file_name, const OptionsContext& context) {

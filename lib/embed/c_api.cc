@@ -117,15 +117,15 @@ Status ask_roles(NodeAccess& access, const std::string& command,
 
 Status litefs_node::open(const litefs_options& options) {
   guard_ = TRY(ForkGuard::create());
-  OpenOptions read = TRY(read_open_options(options));
-  access_ = TRY(NodeAccess::open(read.options, read.log, *this, NodeAccess::Mode::kOwnerOrClient));
+  const OpenOptions read = TRY(read_open_options(options));
+  access_ = TRY(NodeAccess::open(read, *this, NodeAccess::Mode::kOwnerOrClient));
   return {};
 }
 
 Status litefs_node::open_client(const std::string& data_dir) {
   Options options;
   options.data_dir = data_dir;
-  access_ = TRY(NodeAccess::open(options, Log(null_log_sink()), *this, NodeAccess::Mode::kClientOnly));
+  access_ = TRY(NodeAccess::open({options, Log(null_log_sink())}, *this, NodeAccess::Mode::kClientOnly));
   return {};
 }
 
@@ -234,6 +234,14 @@ int litefs_role(litefs_node* node, int* role) {
     *role = role_of(self.role());
     return {};
   });
+}
+
+int litefs_wait_ready(litefs_node* node, unsigned timeout_ms) {
+  return call(node, [&](NodeAccess& self) { return self.wait_ready(std::chrono::milliseconds(timeout_ms)); });
+}
+
+const char* litefs_vfs_name(litefs_node* node) {
+  return node && node->access() ? node->access()->vfs_name().c_str() : nullptr;
 }
 
 int litefs_primary(litefs_node* node, char** host_name) {

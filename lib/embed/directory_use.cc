@@ -1,12 +1,11 @@
 #include "embed/directory_use.h"
 
-#include <atomic>
 #include <filesystem>
 #include <set>
 
 #include "base/mutex.h"
 #include "env/lock_kinds.h"
-#include "env/owned_descriptor.h"
+#include "env/per_process.h"
 #include "env/process.h"
 #include "node/core/node_file.h"
 
@@ -19,8 +18,6 @@ using DirectoryKey = std::pair<uint64_t, uint64_t>;  // device, inode
 // (sqlite/deferred_close.h).
 class Directories {
  public:
-  const uint32_t generation = fork_generation();
-
   bool add(const DirectoryKey& key) {
     MutexLock lock(mutex_);
     return keys_.insert(key).second;
@@ -35,16 +32,7 @@ class Directories {
   std::set<DirectoryKey> keys_ GUARDED_BY(mutex_);
 };
 
-// A forked process gets an object of its own: the fork may have copied a mutex that was held.
-Directories& directories() {
-  static constinit std::atomic<Directories*> current{nullptr};
-  Directories* now = current.load();
-  while (!now || now->generation != fork_generation()) {
-    auto next = std::make_unique<Directories>();
-    if (current.compare_exchange_strong(now, next.get())) return *next.release();
-  }
-  return *now;
-}
+Directories& directories() { return per_process<Directories>(); }
 
 Result<std::string> make_canonical(FileSystem& files, const std::string& directory) {
   TRY(files.make_directories(directory));

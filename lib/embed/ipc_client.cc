@@ -97,12 +97,10 @@ LocalChannel::Deadline IpcClient::deadline(const IpcRequest& request) const {
   if (changes_files(request.message)) return std::nullopt;
   std::chrono::milliseconds wait_max = answer_max();
   if (is_parting(request.message)) wait_max = std::min(wait_max, kPartingAnswerMax);
-  if (const auto* wait = std::get_if<ipc::WaitPosition>(&request.message)) {
-    wait_max += std::chrono::milliseconds(wait->timeout_ms);
-  }
-  if (const auto* sync = std::get_if<ipc::SyncBackup>(&request.message)) {
-    wait_max += std::chrono::milliseconds(sync->timeout_ms);
-  }
+  const auto add_timeout = [&](const auto& message) {
+    if constexpr (requires { message.timeout_ms; }) wait_max += std::chrono::milliseconds(message.timeout_ms);
+  };
+  std::visit(add_timeout, request.message);
   return std::chrono::steady_clock::now() + wait_max;
 }
 

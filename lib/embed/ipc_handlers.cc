@@ -274,6 +274,10 @@ Result<Bytes> answer(NodeCalls& node, const ipc::SyncBackup& message) {
   TRY(node.sync_backup(message.database, std::chrono::milliseconds(timeout_ms)));
   return Bytes();
 }
+Result<Bytes> answer(NodeCalls& node, const ipc::WaitReady& message) {
+  TRY(node.wait_ready(std::chrono::milliseconds(std::min<uint64_t>(message.timeout_ms, UINT32_MAX))));
+  return Bytes();
+}
 // The server does it.
 Result<Bytes> answer(NodeCalls&, const ipc::FollowPositions&) { return Bytes(); }
 

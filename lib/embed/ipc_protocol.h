@@ -85,6 +85,10 @@ struct SyncBackup {
   uint64_t timeout_ms = 0;
   static auto fields(auto& self) { return std::tie(self.database, self.timeout_ms); }
 };
+struct WaitReady {
+  uint64_t timeout_ms = 0;
+  static auto fields(auto& self) { return std::tie(self.timeout_ms); }
+};
 
 // What SQLite's connections in the client do to a database's files: FileGate's methods. An answer of u8 1 says that the
 // owner has done it.
@@ -179,7 +183,7 @@ using IpcMessage = std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition,
                                 ipc::IndexMapped, ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal,
                                 ipc::TruncateJournal, ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase,
                                 ipc::ResizeWal, ipc::SyncWal, ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback,
-                                ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite>;
+                                ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite, ipc::WaitReady>;
 
 struct IpcRequest {
   IpcMessage message;

@@ -24,6 +24,10 @@ constexpr std::chrono::milliseconds kFailurePause{500};
 using SteadyClock = std::chrono::steady_clock;
 using PositionList = std::vector<std::pair<std::string, Position>>;
 
+std::chrono::milliseconds time_left(SteadyClock::time_point until) {
+  return std::max(std::chrono::ceil<std::chrono::milliseconds>(until - SteadyClock::now()), {});
+}
+
 // Of all databases.
 Result<PositionList> all_positions(const NodeOwner& owner) {
   PositionList positions;
@@ -44,15 +48,15 @@ Result<PositionList> all_positions(const NodeOwner& owner) {
 
 }  // namespace
 
-Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const Options& options, const Log& log, NodeListener& listener,
-                                                     Mode mode) {
-  auto access = std::unique_ptr<NodeAccess>(new NodeAccess(options, log, listener, mode));
+Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const OpenOptions& given, NodeListener& listener, Mode mode) {
+  const Options& options = given.options;
+  auto access = std::unique_ptr<NodeAccess>(new NodeAccess(given, listener, mode));
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
   access->databases_ = {access->options_.data_dir + "/db", admit_companion};
   access->databases_.data_dir = GuardedDataDir::of(access->options_.data_dir, true);
   access->past_ = past_states(
-      {access->files_, *access->clock_, *access->random_, system_runtime(), log, access->options_.data_dir},
+      {access->files_, *access->clock_, *access->random_, system_runtime(), given.log, access->options_.data_dir},
       options.backup, [self = access.get()](const std::string& name, std::chrono::milliseconds timeout, const auto&) {
         return self->sync_backup(name, timeout);
       });
@@ -285,12 +289,24 @@ Result<Position> NodeAccess::position(const std::string& name, bool drains) {
 Status NodeAccess::wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout) {
   const auto until = SteadyClock::now() + timeout;
   return with_owner([&](const NodeOwner& owner) -> Status {
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - SteadyClock::now());
-    const auto rest = std::max(left, std::chrono::milliseconds(0));
+    const std::chrono::milliseconds rest = time_left(until);
     if (owner.node) return owner.node->wait_position(name, wanted, rest);
     const auto timeout_ms = static_cast<uint64_t>(rest.count());
     TRY(owner.client->call({ipc::WaitPosition{.database = name, .wanted = wanted, .timeout_ms = timeout_ms}}));
     return {};
+  });
+}
+
+Status NodeAccess::wait_ready(std::chrono::milliseconds timeout) {
+  const auto until = SteadyClock::now() + timeout;
+  return with_owner([&](const NodeOwner& owner) -> Status {
+    if (owner.node) return owner.node->wait_ready(time_left(until));
+    const auto timeout_ms = static_cast<uint64_t>(time_left(until).count());
+    const Result<Bytes> answer = owner.client->call({ipc::WaitReady{.timeout_ms = timeout_ms}});
+    if (answer.ok()) return {};
+    return answer.error().cause() == ErrorCause::kUnknownRequest
+               ? Error(ErrorCode::kUnsupported, "the process that runs the node is of a release that does not tell")
+               : answer.error();
   });
 }
 
@@ -313,8 +329,7 @@ Status NodeAccess::delete_database(const std::string& name) {
 Status NodeAccess::sync_backup(const std::string& name, std::chrono::milliseconds timeout) {
   const auto until = SteadyClock::now() + timeout;
   return with_owner([&](const NodeOwner& owner) -> Status {
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - SteadyClock::now());
-    const auto rest = std::max(left, std::chrono::milliseconds(0));
+    const std::chrono::milliseconds rest = time_left(until);
     if (owner.node) return owner.node->sync_backup(name, rest);
     const auto timeout_ms = static_cast<uint64_t>(rest.count());
     const Result<Bytes> answer = owner.client->call({ipc::SyncBackup{.database = name, .timeout_ms = timeout_ms}});

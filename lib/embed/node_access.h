@@ -26,6 +26,7 @@
 
 #include "base/log.h"
 #include "base/mutex.h"
+#include "config/open_options.h"
 #include "embed/current_owner.h"
 #include "embed/directory_use.h"
 #include "embed/importer_slot.h"
@@ -44,8 +45,7 @@ class NodeAccess final : private NodeListener {
 
   // kClientOnly is for a command, which knows no option but the data directory, and so must never run the node.
   enum class Mode { kOwnerOrClient, kClientOnly };
-  static Result<std::unique_ptr<NodeAccess>> open(const Options& options, const Log& log, NodeListener& listener,
-                                                  Mode mode);
+  static Result<std::unique_ptr<NodeAccess>> open(const OpenOptions& given, NodeListener& listener, Mode mode);
   ~NodeAccess() override;
   // For a process that ends while its threads still use databases. Stops this process's node in order, and frees
   // nothing. The next owner captures what is committed from then on.
@@ -54,6 +54,7 @@ class NodeAccess final : private NodeListener {
   DeferredCloseFileSystem& files() { return files_; }
   const Options& options() const { return options_; }
   const Log& log() const { return log_; }
+  const std::string& vfs_name() const { return vfs_name_; }
   NodeListener& listener() { return listener_; }
   // DATA/db, without symbolic links.
   const std::string& root() const { return directory_->root(); }
@@ -69,6 +70,7 @@ class NodeAccess final : private NodeListener {
   // As EmbeddedNode's functions of these names.
   Result<Position> position(const std::string& name, bool drains);
   Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
+  Status wait_ready(std::chrono::milliseconds timeout);
   Status delete_database(const std::string& name);
   Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
   // From here on the listener is told of positions. An owner's listener always is.
@@ -82,8 +84,8 @@ class NodeAccess final : private NodeListener {
   PastStates& past() { return *past_; }
 
  private:
-  NodeAccess(const Options& options, const Log& log, NodeListener& listener, Mode mode)
-      : options_(options), log_(log), listener_(listener), mode_(mode) {}
+  NodeAccess(const OpenOptions& given, NodeListener& listener, Mode mode)
+      : options_(given.options), log_(given.log), vfs_name_(given.vfs_name), listener_(listener), mode_(mode) {}
   Status become_owner();
   Status become_client();
   Status join();
@@ -101,6 +103,7 @@ class NodeAccess final : private NodeListener {
 
   Options options_;
   const Log log_;
+  const std::string vfs_name_;
   NodeListener& listener_;
   const Mode mode_;
   bool is_guest_ = false;  // constant once it is open

@@ -5,6 +5,7 @@
 #include "db/state/history.h"
 #include "node/core/backup_control.h"
 #include "node/forward/forwarding.h"
+#include "node/status/node_role.h"
 
 namespace litefs {
 namespace {
@@ -44,6 +45,19 @@ void NodeCalls::note_change() {
   MutexLock lock(mutex_);
   ++changes_;
   changed_.notify_all();
+}
+
+Status NodeCalls::wait_ready(std::chrono::milliseconds timeout) {
+  const auto until = std::chrono::steady_clock::now() + timeout;
+  for (;;) {
+    const uint64_t seen = TRY(changes());
+    const NodeRole role = node_->role();
+    if (node_->is_ready() && (role == NodeRole::kPrimary || role == NodeRole::kReplica)) return {};
+    if (wait_change(seen, until)) continue;
+    const std::string awaited = node_->is_ready() ? "" : node_->waits_for();
+    return Error(ErrorCode::kTimedOut,
+                 "this node is not ready: it waits for " + (awaited.empty() ? "a role" : awaited));
+  }
 }
 
 Status NodeCalls::wait_readable(const std::string& name, std::chrono::milliseconds timeout) {

@@ -28,6 +28,8 @@ class NodeCalls {
 
   // From here on every wait ends with kCancelled.
   void cancel_waits();
+  // Waits until the node has a role, and applications may begin. kTimedOut says what it waits for.
+  Status wait_ready(std::chrono::milliseconds timeout);
   // Waits until a replica's database is shown (first_sync.h). kNotFound: the node is ready and has no database of this
   // name; kBusy: the database was not shown in time; kIo: it is stopped.
   Status wait_readable(const std::string& name, std::chrono::milliseconds timeout);

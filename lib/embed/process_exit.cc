@@ -1,15 +1,14 @@
 #include "embed/process_exit.h"
 
 #include <algorithm>
-#include <atomic>
 #include <cstdlib>
 #include <future>
-#include <memory>
 #include <set>
 #include <thread>
 #include <utility>
 
 #include "embed/node_access.h"
+#include "env/per_process.h"
 #include "env/process.h"
 #include "env/quiet_signals.h"
 
@@ -22,23 +21,13 @@ constexpr std::chrono::seconds kExitWaitMax{10};
 constexpr std::chrono::seconds kReplicasWaitMax{2};
 constexpr std::chrono::milliseconds kReplicasLookEvery{5};
 
-// Never destroyed, as other threads may use it while the process ends.
 struct OpenNodes {
   const int process = process_id();
   Mutex mutex;  // before all mutexes of the nodes
   std::set<NodeAccess*> all GUARDED_BY(mutex);
 };
 
-// A forked process gets its own, as the fork may have copied a mutex that was held.
-OpenNodes& open_nodes() {
-  static constinit std::atomic<OpenNodes*> current{nullptr};
-  OpenNodes* now = current.load();
-  while (now == nullptr || now->process != process_id()) {
-    auto next = std::make_unique<OpenNodes>();
-    if (current.compare_exchange_strong(now, next.get())) return *next.release();
-  }
-  return *now;
-}
+OpenNodes& open_nodes() { return per_process<OpenNodes>(); }
 
 bool is_any_replica_behind(const NodeStatus& status) {
   return std::ranges::any_of(status.peers, [](const PeerStatus& peer) {
@@ -59,6 +48,7 @@ Status send_last_commits(NodeAccess& access, ExitDeadline until) {
 }
 
 void flush_open_nodes() {
+  if (open_nodes().process != process_id()) return;  // it was made past the handlers of fork()
   if (MutexLock lock(open_nodes().mutex); open_nodes().all.empty()) return;
   run_before_exit([](ExitDeadline until) {
     OpenNodes& nodes = open_nodes();

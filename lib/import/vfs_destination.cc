@@ -10,7 +10,7 @@ class VfsDestination final : public ImportDestination {
   std::string path() const override { return access_.root() + "/" + name_; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
-    return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, "litefs");
+    return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, access_.vfs_name().c_str());
   }
 
   Result<std::string> position() override { return position_text(TRY(access_.position(name_, true))); }

@@ -78,7 +78,9 @@ TEST_CASE("options that are wrong are refused, each with its name") {
       {"primary_url", [](litefs_options& o) { o.candidate = 0; }},
       {"primary_url", [](litefs_options& o) { o.primary_url = "ftp://x"; }},
       {"log_level", [](litefs_options& o) { o.log_level = 9; }},
-      {"config_path", [](litefs_options& o) { o.config_path = "/nowhere/litefs.yml"; }},
+      {"config_text:1", [](litefs_options& o) { o.config_text = "lease: ["; }},
+      {"settings", [](litefs_options& o) { o.setting_count = 1; }},
+      {"vfs_name", [](litefs_options& o) { o.vfs_name = "a&b"; }},
   };
   for (const Wrong& wrong : wrongs) {
     CAPTURE(wrong.part);

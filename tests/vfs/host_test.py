@@ -2,6 +2,7 @@
 
 import os
 import resource
+import secrets
 import subprocess
 from pathlib import Path
 
@@ -17,6 +18,7 @@ PRELUDE = """
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 static litefs_node *node;
 static sqlite3 *db;
@@ -25,6 +27,13 @@ static int open_node(const char *config) {
   options.config_path = config;
   return litefs_open(&options, &node);
 }
+static int open_with(litefs_options options, const litefs_setting *settings) {
+  for (options.settings = settings; settings[options.setting_count].key;) ++options.setting_count;
+  return litefs_open(&options, &node);
+}
+static const litefs_options none = LITEFS_OPTIONS_INIT;
+static void print_log(void *unused, int level, const char *line) { puts(line); }
+static int print_row(void *unused, int count, char **values, char **names) { return puts(values[0]) < 0; }
 static void must(int code) {
   if (code != 0) printf("%d: %s; %s\\n", code, litefs_message(node), db ? sqlite3_errmsg(db) : ""), exit(1);
 }
@@ -50,6 +59,139 @@ class Host(BackupCase):
     def run_on(self, node, **options):
         node.write_config()
         return subprocess.run([self.top / "app", node.config_file], stdout=subprocess.PIPE, text=True, **options)
+
+    def output(self, *words):
+        done = subprocess.run([self.top / "app", *words], stdout=subprocess.PIPE, text=True, cwd=self.top)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def test_later_parts_of_the_options_go_before_earlier_ones(self):
+        (self.top / "shared.yml").write_text("data.dir: file\nhttp: {addr: nowhere}\nexec: sleep 1\n"
+                                             "log: {level: error}\nbackup: {url: nowhere}\n")
+        self.program(r"""
+            int main(int count, char **words) {
+              for (int parts = 1; parts <= 4; ++parts) {
+                litefs_options options = none;
+                options.config_path = "shared.yml";
+                options.config_text = parts >= 2 ? "data: {dir: '${NOT_SET:-text}', retention: 0}" : 0;
+                options.data_dir = parts >= 3 ? "member" : 0;
+                options.listen = "127.0.0.1:0";
+                options.log = print_log;
+                must(open_with(options, (litefs_setting[]){{"backup", 0}, {"log", "{level: info}"},
+                                                           {parts == 4 ? "data.dir" : 0, "lost"},
+                                                           {"data.dir", "$set: #'"}, {0}}));
+                must(litefs_close(node));
+              }
+            }""")
+        said = self.output()
+        self.assertEqual({path.parent.name for path in self.top.glob("*/db")}, {"file", "text", "member", "$set: #'"})
+        self.assertIn("config_text:1: data.retention: 0 keeps as little as possible", said)
+        self.assertIn("shared.yml:3: exec: is for the program", said)
+
+    def test_a_wrong_setting_is_refused_with_its_place(self):
+        self.program("""
+            int main(int count, char **words) {
+              litefs_options options = none;
+              options.config_text = words[1];
+              options.data_dir = "data";
+              options.listen = "127.0.0.1:0";
+              printf("%d ", open_with(options, (litefs_setting[]){{words[2], words[3]}, {0}}));
+              puts(litefs_message(node));
+            }""")
+        for words, part in [
+            (["", "lease.tpye", "raft"], "settings[0]: lease.tpye: no such key"),
+            (["", "lease.tpye"], "settings[0]: lease.tpye: no such key"),
+            (["", "lease", "raft"], "settings[0]: lease: must hold keys"),
+            (["", "lease.raft.peers", "[a, {]"], "settings[0]:1: not YAML"),
+            (["", "security.secret", "short"], "settings[0]: security.secret: "),
+            (["", "log.format", "json"], "settings[0]: log.format: is for the program 'litefs': a linked node gives"),
+            (["\nexec: sleep 1", "log.level", "info"], "config_text:2: exec: is for the program 'litefs'"),
+            (["log.level: info\nlog.level: warn", "http.control", "all"], "config_text:2: log.level: given twice"),
+            (["lease: \n  type: ${NOT_SET:-}", "log.level", "info"], "config_text:2: lease.type: its variable"),
+            (["a word", "log.level", "info"], "config_text:1: the file must hold keys"),
+            (["", "data.dir"], "data_dir is missing"),
+        ]:
+            self.assertIn("5 " + part, self.output(*words))
+
+    def test_options_of_a_released_size_end_there(self):
+        self.program("""
+            int main(int count, char **words) {
+              litefs_options options = none;
+              options.size = 96;
+              options.config_path = words[1];
+              options.vfs_name = options.config_text = "beyond";
+              must(litefs_open(&options, &node));
+              puts(litefs_vfs_name(node));
+            }""")
+        self.assertEqual(self.run_on(self.node()).stdout, "litefs\n")
+
+    def test_two_nodes_with_a_secret_run_in_one_process(self):
+        self.program("""
+            static litefs_node *open_named(const char *name, const char *vfs, const char *primary) {
+              litefs_options options = none;
+              options.data_dir = options.hostname = name;
+              options.vfs_name = vfs;
+              options.listen = "127.0.0.1:0";
+              options.primary_url = primary;
+              must(open_with(options, (litefs_setting[]){{"security.secret", SECRET}, {0}}));
+              must(litefs_wait_ready(node, 600000));
+              return node;
+            }
+            static sqlite3 *open_db(const char *name, const char *vfs) {
+              must(sqlite3_open_v2(name, &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, vfs));
+              must(sqlite3_litefs_functions(db));
+              sqlite3_busy_timeout(db, 600000);
+              return db;
+            }
+            static void show(const char *sql) {
+              if (sqlite3_exec(db, sql, print_row, 0, 0)) puts(sqlite3_errmsg(db));
+            }
+            int main(int count, char **words) {
+              char *address, url[99];
+              litefs_position at;
+              litefs_node *a = open_named("a", "first", 0);
+              must(sqlite3_litefs_register(a, 1));
+              sqlite3 *writer = open_db("app.db", litefs_vfs_name(a));
+              must(run("PRAGMA journal_mode=wal; CREATE TABLE t AS SELECT 'one'"));
+              must(litefs_get_position(a, "app.db", &at) || litefs_address(a, &address));
+              sprintf(url, "https://%s", address);
+              litefs_node *b = open_named("b", "second", url);
+              must(sqlite3_litefs_register(b, 0) || litefs_wait_position(b, "app.db", &at, 600000));
+              show("SELECT litefs_role(); SELECT DISTINCT hostname FROM litefs_replicas");
+              open_db("app.db", "second");
+              show("SELECT * FROM t; SELECT litefs_role(); SELECT count(*) FROM litefs_replicas; DELETE FROM t");
+              must(sqlite3_close(db));
+              open_db(":memory:", "unix");
+              show("SELECT litefs_role()");
+              show("ATTACH 'file:app.db?vfs=second' AS other; SELECT litefs_primary()");
+              must(sqlite3_close(db));
+              puts(sqlite3_errstr(sqlite3_open(realpath("b/db/app.db", 0), &db)));
+              for (int i = 0; i < 2; ++i) {
+                litefs_node *c = open_named("c", i ? "unix" : "second", 0);
+                must(sqlite3_litefs_register(c, 0) != SQLITE_BUSY || !strstr(litefs_message(c), "vfs_name"));
+                must(litefs_close(c));
+              }
+              must(litefs_close(a) != LITEFS_BUSY || litefs_close(b) || sqlite3_vfs_find("second"));
+              db = writer;
+              must(run("INSERT INTO t VALUES ('two')") || sqlite3_close(db) || litefs_close(a));
+            }""", f'-DSECRET="{secrets.token_hex(32)}"')
+        self.assertEqual(self.output().splitlines(), [
+            "primary", "b", "one", "replica", "0", "attempt to write a readonly database",
+            "litefs_role: this process has several nodes, and the connection has a database of none", "a",
+            "unable to open database file"])
+
+    def test_a_node_without_a_majority_says_why_it_is_not_ready(self):
+        self.program("""
+            int main(int count, char **words) {
+              must(open_node(words[1]));
+              if (fork() == 0) must(open_node(words[1]));
+              must(litefs_wait_ready(node, 50) != LITEFS_TIMED_OUT);
+              puts(litefs_message(node));
+              wait(0);
+            }""", "-include", "sys/wait.h")
+        voter = self.cluster(3, lease="raft", start=False)[0]
+        self.assertEqual(self.run_on(voter).stdout,
+                         "this node is not ready: it waits for a primary to be elected\n" * 2)
 
     def test_an_exit_without_a_close_uploads_and_later_handlers_still_write(self):
         self.program(f"""

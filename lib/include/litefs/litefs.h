@@ -5,7 +5,8 @@
  *
  * A program opens a node (litefs_open), registers the SQLite VFS "litefs" for it (sqlite3_litefs_register), and opens
  * databases as "file:NAME?vfs=litefs". On the primary they are read and written, on a replica they are read. When all
- * connections are closed it closes the node (litefs_close).
+ * connections are closed it closes the node (litefs_close). A process may have several nodes, each with its own data
+ * directory and its own name for the VFS (litefs_options.vfs_name).
  *
  * CAVEATS
  *
@@ -14,7 +15,7 @@
  * - What is not declared here is not exported by the shared library, and is nobody's to use.
  * - Without a secret or certificates, anyone who reaches the node's port can read and replace the databases. The node
  *   takes the cluster's secret from the environment variable LITEFS_SECRET, or from the keys below `security` in its
- *   configuration file, and then requires TLS (docs/operate/security.md). It handles no SIGHUP, but takes changed
+ *   configuration, and then requires TLS (docs/operate/security.md). It handles no SIGHUP, but takes changed
  *   secret and certificate files within seconds. It cannot keep the secret out of the process's environment or core
  *   dumps.
  * - The files below DATA/db are the node's while it is open. This process must not open or close them but through the
@@ -130,42 +131,70 @@ typedef struct litefs_node litefs_node;
  */
 typedef void (*litefs_log_function)(void *context, int level, const char *line);
 
+/** @brief One key of the configuration (docs/reference/configuration.md), and its value. */
+typedef struct litefs_setting {
+  /** The whole name, such as "lease.raft.peers" or "security.secret". */
+  const char *key;
+  /** Taken as it is: it needs no quotes, and variables are not replaced. Only a value between [ and ], or { and }, is
+   * read as YAML. NULL gives the key, or all keys of a section, the default again. */
+  const char *value;
+} litefs_setting;
+
 /** @brief How a node is to be opened.
  *
  * Begin with LITEFS_OPTIONS_INIT. A member that is 0 has its default.
+ *
+ * The configuration is made of these parts. A later one goes before an earlier one, key by key:
+ *
+ *   1. the file config_path
+ *   2. config_text
+ *   3. the members from data_dir to retention_bytes
+ *   4. the settings, in their order
+ *
+ * Some keys are only for the program `litefs`, such as `exec` and those below `fuse`, `proxy` and `serve`. The file may
+ * have them, so that both can use it. In the other parts they are refused, with the reason.
  */
 typedef struct litefs_options {
   /** sizeof(litefs_options) */
   unsigned size;
-  /** A configuration file (litefs.yml), as the program `litefs` has it. What concerns a mount, `exec` and the log's
-   * format has no effect here. With it the members from data_dir to retention_bytes must be 0. */
+  /** A configuration file (litefs.yml), as the program `litefs` has it. */
   const char *config_path;
-  /** The data directory, made where it is missing. Its file system must be a local one. Required. */
+  /** data.dir: the data directory, made where it is missing. Its file system must be a local one. Required, unless
+   * there is a file, or another part has the key. */
   const char *data_dir;
-  /** Where other nodes reach this one: "HOST:PORT", or ":PORT" for all addresses. Port 0 is any free one
+  /** http.addr: where other nodes reach this one, "HOST:PORT", or ":PORT" for all addresses. Port 0 is any free one
    * (litefs_address tells). Default ":20202". */
   const char *listen;
-  /** What other nodes call this one. Default: the machine's name. */
+  /** lease.hostname: what other nodes call this one. Default: the machine's name. */
   const char *hostname;
-  /** "http://HOST:PORT", where the primary listens. Required on a replica. With a secret the node uses TLS all the
-   * same. */
+  /** lease.advertise-url of the static lease: "http://HOST:PORT", where the primary listens. It makes this node a
+   * replica, unless `candidate` is set. With a secret the node uses TLS all the same. */
   const char *primary_url;
-  /** Not 0: this node is the primary. Exactly one node of a cluster may be. Elections need config_path. */
+  /** Not 0: lease.candidate is true. With the static lease this node is then the primary, which exactly one node of a
+   * cluster may be. This or primary_url is required if the members are the only part. */
   int candidate;
-  /** How long transactions stay in the log for replicas that are away. Default 24 hours. */
+  /** data.retention: how long transactions stay in the log for replicas that are away. Default 24 hours. */
   litefs_uint64 retention_ms;
-  /** And how many bytes of them at most, for each database. Default 1 GiB. */
+  /** data.retention-size: how many bytes of them at most, for each database. Default 1 GiB. */
   litefs_uint64 retention_bytes;
   /** Takes log lines of at least log_level. Default: no log. */
   litefs_log_function log;
   void *log_context;
-  /** LITEFS_LOG_…; default LITEFS_LOG_INFO, or what the configuration file says. */
+  /** LITEFS_LOG_…; default LITEFS_LOG_INFO, or what the configuration says. */
   int log_level;
+  /** YAML, as a configuration file has it. Its variables are replaced. */
+  const char *config_text;
+  /** An array of setting_count keys, at most 1000. */
+  const litefs_setting *settings;
+  unsigned setting_count;
+  /** The name under which sqlite3_litefs_register registers the node's VFS: up to 64 letters, digits, dots, dashes and
+   * underscores. Default "litefs". */
+  const char *vfs_name;
 } litefs_options;
 
 /** @brief The value to begin with. */
 #define LITEFS_OPTIONS_INIT \
-  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 /** @brief Opens a node, recovers its databases, and begins to replicate.
  *
@@ -177,7 +206,8 @@ typedef struct litefs_options {
  * @param[in] options  copied.
  * @param[out] node  the node. After an error, too (but LITEFS_NO_MEMORY, where it is NULL), for litefs_message and
  * litefs_close, which must be called, and for nothing else.
- * Errors: LITEFS_INVALID (options, a weak or empty secret, a certificate file that cannot be used), LITEFS_NOT_FOUND
+ * Errors: LITEFS_INVALID (options, with a line for each mistake; a weak or empty secret; a certificate file that cannot
+ * be used), LITEFS_NOT_FOUND
  * (no such configuration, secret or certificate file), LITEFS_BUSY (the data directory's node is a mount's, and the
  * message names its process; or the process that runs it does not answer; or this process has one open on it already;
  * or the port is in use), LITEFS_NO_SPACE, LITEFS_READONLY, LITEFS_CORRUPT, LITEFS_UNAVAILABLE, LITEFS_IO. A database
@@ -226,6 +256,17 @@ LITEFS_API void litefs_free(void *memory);
  * Errors: LITEFS_FORKED. Threads: any.
  */
 LITEFS_API int litefs_role(litefs_node *node, int *role);
+
+/** @brief Sleeps until the node is ready: it has a role, and its databases can be opened.
+ *
+ * A primary is ready as soon as it takes writes. A replica is when it has what the primary had when the two connected,
+ * or shows what it last had from a primary that it cannot reach (lease.primary-wait).
+ *
+ * @param timeout_ms  how long at most; 0 only asks.
+ * Errors: LITEFS_TIMED_OUT: the message says what the node waits for; LITEFS_FORKED.
+ * Threads: any. The node must not be closed meanwhile.
+ */
+LITEFS_API int litefs_wait_ready(litefs_node *node, unsigned timeout_ms);
 
 /** @brief The primary's host name as this node knows it.
  *
@@ -423,7 +464,14 @@ typedef void (*litefs_transaction_function)(void *context, const char *database,
  */
 LITEFS_API int litefs_on_transaction(litefs_node *node, litefs_transaction_function told, void *context);
 
-/** @brief Registers the SQLite VFS "litefs" for a node.
+/** @brief The name of the node's VFS, for sqlite3_open_v2 or a URI's `vfs`.
+ *
+ * @return lives until the node is closed, not to be freed; NULL if the node could not be opened.
+ * Errors: none. Threads: any.
+ */
+LITEFS_API const char *litefs_vfs_name(litefs_node *node);
+
+/** @brief Registers a node's SQLite VFS, which is called "litefs" unless litefs_options.vfs_name names another.
  *
  * "file:NAME?vfs=litefs" is then the database DATA/db/NAME (NAME may have slashes; the absolute path works too; nothing
  * outside of DATA/db does, but see make_default). On the primary SQLITE_OPEN_CREATE makes it; on a replica it can be
@@ -435,10 +483,10 @@ LITEFS_API int litefs_on_transaction(litefs_node *node, litefs_transaction_funct
  * SQLite's own.
  *
  * @param make_default  not 0: connections that name no VFS have this one. What lies outside of DATA/db is then opened by
- * SQLite's VFS "unix", and not replicated: libraries may have databases of their own.
- * @return an SQLite result: SQLITE_OK; SQLITE_BUSY: the VFS is registered for another node of this process (maybe by
- * the extension), or connections of before a fork are still open; SQLITE_MISUSE: the node is not open; SQLITE_ERROR: the
- * process is a fork of the one that opened the node, or SQLite has no VFS "unix".
+ * SQLite's VFS "unix", and not replicated: libraries may have databases of their own. Another node's files are refused.
+ * @return an SQLite result: SQLITE_OK; SQLITE_BUSY, with a litefs_message: the name is another node's (maybe the
+ * extension's) or another VFS's, or connections of before a fork are still open; SQLITE_MISUSE: the node is not open;
+ * SQLITE_ERROR: the process is a fork of the one that opened the node, or SQLite has no VFS "unix".
  * Threads: any.
  */
 LITEFS_API int sqlite3_litefs_register(litefs_node *node, int make_default);
@@ -476,8 +524,9 @@ struct sqlite3;
 
 /** @brief Gives an SQLite connection the functions and tables that tell of the node.
  *
- * The node is the one that the VFS is registered for when they are called. DB is a database's name; without it they are
- * about the connection's main database, which must have been opened by the VFS.
+ * The node is that of the connection's main database, or else of its first attached database that has one. Without
+ * such a database it is the node of the VFS "litefs", or the only one that is registered. DB is a database's name;
+ * without it they are about the connection's main database, which must have been opened by the VFS.
  *
  *   litefs_role()            'primary', 'replica' or 'starting'
  *   litefs_primary()         the primary's host name; NULL on the primary, and where it is not known
