@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "env/file.h"
+#include "env/pid_namespace.h"
 #include "env/process.h"
 #include "fuse/kernel/device.h"
 #include "fuse/kernel/fusermount.h"
@@ -209,16 +210,13 @@ Result<std::optional<MountedHere>> mounted_on(const std::string& path) {
 namespace {
 
 bool is_in_inner_pid_namespace(const std::string& proc) {
-  constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
-  struct stat space {};
-  if (stat((proc + "/ns/pid").c_str(), &space) == 0) return space.st_ino != kFirstPidNamespace;
+  if (const std::optional<bool> is_first = is_in_first_pid_namespace(proc)) return !*is_first;
   // The kernel hides that link of a process that cannot be dumped, as a node with a secret. It still lists the
   // process's number in each namespace from ours inwards.
   std::ifstream status(proc + "/status");
   for (std::string line; std::getline(status, line);) {
     if (!line.starts_with("NSpid:")) continue;
-    return line.find('\t') != line.rfind('\t') ||
-           (stat("/proc/self/ns/pid", &space) == 0 && space.st_ino != kFirstPidNamespace);
+    return line.find('\t') != line.rfind('\t') || is_in_first_pid_namespace("/proc/self") == false;
   }
   return false;
 }

@@ -21,6 +21,7 @@
 
 #include "env/file.h"
 #include "env/lock_table.h"
+#include "env/pid_namespace.h"
 
 namespace litefs {
 namespace {
@@ -169,16 +170,13 @@ std::vector<OpenFile> open_on_dead_devices(const std::vector<uint64_t>& devices)
 bool runs_as_root() { return geteuid() == 0; }
 
 OpenFilesView view_open_files() {
-  constexpr ino_t kFirstPidNamespace = 0xeffffffc;  // PROC_PID_INIT_INO
   OpenFilesView view;
   const std::string own = std::to_string(getpid());
   const bool sees_all = for_each_open_file([&](const std::string& pid, const std::string&, const std::string& path) {
     if (pid != own) view.names.insert(path.substr(path.rfind('/') + 1));
   });
-  struct stat space;
   // With hidepid, /proc does not even list the processes of other users.
-  view.is_complete = sees_all && access("/proc/1", F_OK) == 0 && stat("/proc/self/ns/pid", &space) == 0 &&
-                     space.st_ino == kFirstPidNamespace;
+  view.is_complete = sees_all && access("/proc/1", F_OK) == 0 && is_in_first_pid_namespace("/proc/self") == true;
   return view;
 }
 

@@ -9,6 +9,7 @@
 
 #include "config/options.h"
 #include "env/birth_time.h"
+#include "env/pid_namespace.h"
 #include "env/process.h"
 #include "files/file_tree.h"
 #include "tools/daemon/process_tree.h"
@@ -19,7 +20,6 @@ namespace {
 constexpr int kDirectoriesPerStep = 100;
 constexpr size_t kPendingDirectoriesMax = 100'000;
 constexpr int kFilesPerDirectoryMax = 2000;
-constexpr const char* kFirstPidNamespaceName = "pid:[4026531836]";
 
 bool has_overlay_root() {
   const Result<std::unique_ptr<File>> root = posix_file_system()->open("/", OpenMode::kReadOnly);
@@ -55,7 +55,7 @@ bool is_kept_by_a_node(const std::string& directory) {
 NewFileScan::NewFileScan(const FilesOptions& options, Skips skips)
     : options_(options),
       skips_(std::move(skips)),
-      sees_all_processes_(pid_namespace() == kFirstPidNamespaceName),
+      sees_all_processes_(is_in_first_pid_namespace("/proc/self") == true),
       sees_all_writers_(sees_all_processes_ || has_overlay_root()),
       since_ns_(file_clock_ns()) {}
 
