@@ -151,7 +151,8 @@ class DatabaseImport {
 
   Error not_done(const Error& error) {
     std::string text = error.message();
-    if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kNoSpace) {
+    if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kNoSpace ||
+        error.code() == ErrorCode::kDiverged) {
       text += "; '" + options_.name + "' is as it was";
     } else if (error.code() != ErrorCode::kBusy) {
       // SQLite reports an I/O error also where the node died with the commit on its way.

@@ -94,7 +94,9 @@ const Api::Route Api::kRoutes[] = {
     {"/kept/export", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.kept_.export_copy(exchange, api.audience_); }, true},
     {"/kept/import", "POST", AccessRole::kAdmin,
-     [](Api& api, auto& exchange) { return api.kept_.import_keeping(exchange); }, true},
+     [](Api& api, auto& exchange) { return api.kept_.import_keeping(exchange, false); }, true},
+    {"/kept/continue", "POST", AccessRole::kAdmin,
+     [](Api& api, auto& exchange) { return api.kept_.import_keeping(exchange, true); }, true},
     {"/kept/restore", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.kept_.restore(exchange); }, true},
     {"/kept/remove", "POST", AccessRole::kAdmin,
@@ -142,7 +144,7 @@ void Api::serve(const HttpExchangePtr& exchange) {
   const bool is_feed = changes_.database_of(path).has_value();
   // A client that has closed its connection looks the same, and these must end with their clients.
   const bool waits = is_feed || path == "/events" || path == "/import" || path == "/kept/import" ||
-                     path == "/backup/sync" || path.ends_with("/wait");
+                     path == "/kept/continue" || path == "/backup/sync" || path.ends_with("/wait");
   if (!waits) exchange->allow_half_close();
   if (path.starts_with(DatabaseApi::kPrefix)) path = is_feed ? kChangesPath : DatabaseApi::kPrefix;
   const Route* const route =

@@ -11,7 +11,7 @@
 namespace litefs {
 
 struct CommandJob {
-  std::vector<std::string> command;  // its name, verb and flags. Never a client's text
+  std::vector<std::string> command;  // its name, verb and flags. A client's text only after a flag's "="
   std::vector<std::string> words{};  // may be a client's text, and are never read as flags
   std::function<bool()> is_cancelled{};
 };

@@ -65,10 +65,11 @@ Status KeptApi::restore(const HttpExchangePtr& exchange) {
   return answer_with(exchange, std::move(job));
 }
 
-Status KeptApi::import_keeping(const HttpExchangePtr& exchange) {
+Status KeptApi::import_keeping(const HttpExchangePtr& exchange, bool has_condition) {
   TRY(check_has_runner());
-  return transfers_.begin_import(exchange, [this](const ImportJob& job) -> Status {
-    const Result<std::string> done = run_on_worker({{"import", "-keep"}, {job.file, job.name}, job.is_cancelled});
+  const std::string flag = has_condition ? "-after=" + TRY(required_word(*exchange, "after")) : "-keep";
+  return transfers_.begin_import(exchange, [this, flag](const ImportJob& job) -> Status {
+    const Result<std::string> done = run_on_worker({{"import", flag}, {job.file, job.name}, job.is_cancelled});
     return done.ok() ? Status() : Error(done.error().code(), import_failure(done.error(), job).message());
   });
 }

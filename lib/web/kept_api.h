@@ -18,8 +18,8 @@ class KeptApi {
   Status list(const HttpExchangePtr& exchange);
   Status export_copy(const HttpExchangePtr& exchange, Audience audience);
   Status restore(const HttpExchangePtr& exchange);
-  // As POST /import, but the present state is kept.
-  Status import_keeping(const HttpExchangePtr& exchange);
+  // As POST /import, but the present state is kept. `has_condition`: it must be at the position `after`.
+  Status import_keeping(const HttpExchangePtr& exchange, bool has_condition);
   Status remove(const HttpExchangePtr& exchange);
   Status delete_database(const HttpExchangePtr& exchange);
   Status undelete(const HttpExchangePtr& exchange);

@@ -57,6 +57,7 @@ ROUTES = {
     "/kept": Route("read", READS),
     "/kept/export": Route("read", {"GET": 409, "HEAD": 409}, "?id=none"),
     "/kept/import": Route("admin", {"POST": 200}, "?name=imported.db"),
+    "/kept/continue": Route("admin", {"POST": 409}, "?name=imported.db&after=none"),
     "/kept/restore": Route("admin", {"POST": 409}, "?id=none"),
     "/kept/remove": Route("admin", {"POST": 409}, "?id=none"),
     "/backup": Route("read", {"GET": 404, "HEAD": 404}),
@@ -132,7 +133,7 @@ class Callers(SecureCase):
         for number, ((template, route), method) in enumerate(cells, 1):
             path, cell = template.replace("{name}", DATABASE), f"{method} {template}"
             connection = connection or self.enterContext(connect())
-            body = database if cell in ("POST /import", "POST /kept/import") else None
+            body = database if cell in ("POST /import", "POST /kept/import", "POST /kept/continue") else None
             response = ask(connection, method, path + route.query, token, body)
             if response.will_close or body or path == "/events" or number % LOGINS_OF_CONNECTION == 0:
                 connection.close()

@@ -1,5 +1,6 @@
 """durability.unguarded-writers: refuse. This test's own connections are those without the preloaded library."""
 
+import contextlib
 import os
 import re
 import signal
@@ -36,6 +37,22 @@ for _ in range(100):
     db.execute("UPDATE t SET x = ?", [db.execute("SELECT x FROM t").fetchone()[0] + 1])
     db.execute("COMMIT")
 """
+
+
+def add_row(path, row):
+    with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as connection:
+        connection.executescript(f"{CREATE}; {insert(row)}")
+
+
+def replace_with_further_row(path, row):
+    with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as connection:
+        connection.execute("VACUUM INTO ?", [str(new := path.parent.parent.parent / "new.db")])
+    add_row(new, row)
+    new.replace(path)
+
+
+def is_untroubled(node):
+    return "PROBLEM" not in node.litefs("status").stdout and not re.search("lost|salvaged", node.output("kept", "list"))
 
 
 class Unguarded(ServeCase):
@@ -81,13 +98,62 @@ class Unguarded(ServeCase):
         node = self.node(durability={"replicas": 1}).start()
         self.assertRegex(node.status()["lease"]["can_lose"], "can lose .* 'durability.unguarded-writers: refuse'")
 
-    def test_a_database_that_is_made_on_a_replica_is_a_problem_on_all_nodes(self):
+    def test_a_database_that_is_made_on_a_replica_is_a_problem_while_it_is_open_and_then_reaches_the_cluster(self):
         nodes = self.barred()
-        self.plain_file(CREATE, insert(1)).rename(made := nodes[1].mount / "made.db")
-        for node in nodes:
-            until(lambda node=node: re.search("PROBLEM .* made.db is not replicated", node.litefs("status").stdout))
-        made.unlink()
-        until(lambda: "PROBLEM" not in nodes[0].litefs("status").stdout)
+        with contextlib.closing(sqlite3.connect(nodes[1].mount / "made.db", isolation_level=None)) as made:
+            made.executescript(f"{WAL}; {CREATE}; {insert(1)}")
+            for node in nodes:
+                until(lambda node=node: re.search("PROBLEM .* made.db is not replicated", node.litefs("status").stdout))
+            made.execute(insert(2))
+        nodes[0].until_rows([1, 2], "made.db")
+        until(lambda: nodes[0].position("made.db") == nodes[1].position("made.db") and is_untroubled(nodes[1]))
+
+    def test_a_commit_while_the_primary_restarts_reaches_the_cluster(self):
+        nodes, rows = self.barred(3, "raft", {**QUORUM, **REFUSE}), [1]
+        for change in (add_row, replace_with_further_row):
+            rows.append(len(rows) + 1)
+            node = until(lambda: primary_of(nodes))
+            node.stop()
+            until(lambda: primary_of(nodes))
+            change(node.mount / "app.db", rows[-1])
+            node.start()
+            for each in nodes:
+                each.until_rows(rows)
+            until(lambda node=node: is_untroubled(node))
+            self.assertIn("replaced", primary_of(nodes).output("kept", "list"))
+
+    def test_such_a_commit_never_overwrites_a_later_one(self):
+        former, *others = self.barred(3, "raft", {**QUORUM, **REFUSE})
+        former.stop()
+        writer = Writer(self, until(lambda: primary_of(others)))
+        until(lambda: writer.run("INSERT INTO t SELECT 3 WHERE 3 NOT IN t") == [])
+        add_row(former.mount / "app.db", 2)
+        former.start()
+        former.until_logged("have not reached the primary")
+        for node in (former, *others):
+            node.until_rows([1, 3])
+        until(lambda: "was changed while the node was stopped" in others[0].litefs("status").stdout)
+
+    def test_a_file_that_is_put_on_a_stopped_replica_is_not_sent(self):
+        primary, replica, _ = self.barred(3, "raft", {**QUORUM, **REFUSE})
+        replica.stop()
+        add_row(replica.mount / "app.db", 2)
+        replica.start()
+        until(lambda: "was changed while the node was stopped" in primary.litefs("status").stdout)
+        add_row(replica.mount / "later.db", 1)  # is sent after all earlier changes
+        primary.until_rows([1], "later.db")
+        self.assertEqual(primary.sql("app.db", ROWS), [(1,)])
+
+    def test_an_import_with_a_position_fails_after_another_commit(self):
+        primary, _ = self.barred()
+        file, before = self.plain_file(CREATE, insert(7)), primary.position("app.db")
+        self.assertEqual(Writer(self, primary).run(insert(2)), [])
+        for after, name in ((before, "app.db"), ("none", "app.db"), (before, "other.db")):
+            self.assertRegex(primary.litefs("import", "-after", after, file, name).stderr, f"is at .*, not at {after}")
+        self.assertFalse((primary.mount / "other.db").exists())
+        primary.until_rows([1, 2])
+        primary.output("import", "-after", primary.position("app.db"), file, "app.db")
+        primary.until_rows([7])
 
     def test_writers_take_turns(self):
         primary, replica = self.barred()

@@ -6,7 +6,6 @@
 #include "backup/read/restore_command.h"
 #include "base/text.h"
 #include "base/time_text.h"
-#include "node/incidents/changed_files.h"
 
 namespace litefs {
 namespace {
@@ -30,12 +29,6 @@ Result<OnConflict> read_choice(FileSystem& files, const std::string& path, Check
     if (std::string(bytes.begin(), bytes.end()).find(choice_text(choice, content)) != std::string::npos) return choice;
   }
   return OnConflict::kRefuse;
-}
-
-void add_to_status(const NodeEnvironment& env, const Options& options, const ChangedFile& file) {
-  const Status added = add_changed_file(env.files, options.data_dir, file);
-  if (!added.ok())
-    env.log.warning("the status will lack a changed file").kv("database", file.name).error(added.error());
 }
 
 }  // namespace
@@ -84,20 +77,22 @@ Error conflict_error(const std::string& path, const FileContent& content, const 
                                    "(-on-conflict). If the file is another database, give backup.url a new prefix"};
 }
 
-void report_taken(const NodeEnvironment& environment, const Options& options, const std::string& name, Checksum content,
+void report_taken(const NodeEnvironment& environment, const Options& options, ChangedFile file,
                   const Position& replaced, bool is_other_file) {
-  const std::string way_back = options.backup.is_on() ? restore_command(options, name, replaced)
-                                                      : "there is no backup; see 'litefs kept list' on a replica";
+  file.way_back = options.backup.is_on() ? restore_command(options, file.name, replaced)
+                                         : "there is no backup; see 'litefs kept list' on a replica";
   (is_other_file ? environment.log.warning("a file that was put in place replaces the newest state")
                  : environment.log.info("the file was written while the node was stopped"))
-      .kv("database", name)
-      .kv("to_go_back", way_back);
-  add_to_status(environment, options, {content, environment.clock.wall_ms(), name, way_back});
+      .kv("database", file.name)
+      .kv("to_go_back", file.way_back);
+  report_change(environment, options, std::move(file));
 }
 
-void report_change(const NodeEnvironment& environment, const Options& options, const std::string& name,
-                   Checksum content, const std::string& rejected) {
-  add_to_status(environment, options, {content, environment.clock.wall_ms(), name, "", rejected});
+void report_change(const NodeEnvironment& environment, const Options& options, ChangedFile file) {
+  file.found_ms = environment.clock.wall_ms();
+  const Status added = add_changed_file(environment.files, options.data_dir, file);
+  if (!added.ok())
+    environment.log.warning("the status will lack a changed file").kv("database", file.name).error(added.error());
 }
 
 }  // namespace litefs

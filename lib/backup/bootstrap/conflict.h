@@ -12,6 +12,7 @@
 #include "backup/bootstrap/local_data.h"
 #include "node/authority/found_file.h"
 #include "node/core/node_environment.h"
+#include "node/incidents/changed_files.h"
 
 namespace litefs {
 
@@ -33,11 +34,10 @@ struct OtherVersion {
 // kInvalid. It names both versions, and the command for each choice.
 Error conflict_error(const std::string& path, const FileContent& content, const OtherVersion& other, bool was_restored);
 
-// These two tell the status. A failure is logged.
-void report_taken(const NodeEnvironment& environment, const Options& options, const std::string& name, Checksum content,
+// These two tell the status, and fill in the file's time and way back. A failure is logged.
+void report_taken(const NodeEnvironment& environment, const Options& options, ChangedFile file,
                   const Position& replaced, bool is_other_file);
-// The change is a problem if it gives way, now or later. `rejected`: as in ChangedFile.
-void report_change(const NodeEnvironment& environment, const Options& options, const std::string& name,
-                   Checksum content, const std::string& rejected = "");
+// The change is a problem if it gives way, now or later.
+void report_change(const NodeEnvironment& environment, const Options& options, ChangedFile file);
 
 }  // namespace litefs

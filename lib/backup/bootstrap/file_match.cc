@@ -66,10 +66,11 @@ class FileComparison {
       match = catch_up();
     } else if (verdict_ == FileVerdict::kWrite) {
       const bool continues_newest = is_on_newest_ && note_ && !note_->is_earlier;
-      if (!continues_newest) report_taken(env_, options_, name, content_.checksum, newest_.last, true);
+      if (!continues_newest)
+        report_taken(env_, options_, {.checksum = content_.checksum, .name = name}, newest_.last, true);
     } else if (verdict_ != FileVerdict::kRestore && options_.lease.is_in_bucket()) {
       env_.log.error("the changes in a file are not applied; 'litefs kept list' shows the file").kv("database", name);
-      report_change(env_, options_, name, content_.checksum);
+      report_change(env_, options_, {.checksum = content_.checksum, .name = name});
       // No backup has a state of the epoch 0, so the node keeps the file as a lost state, and loads the newest.
       match.position.epoch = Epoch();
       match.is_changed = false;
@@ -125,7 +126,9 @@ class FileComparison {
     }
     env_.log.warning("a file gives way to the backup, and is kept").kv("database", database_.name).kv("kept", kept);
     if (verdict_ == FileVerdict::kSetAside)
-      report_change(env_, options_, database_.name, content_.checksum, kept.substr(options_.data_dir.size()));
+      report_change(
+          env_, options_,
+          {.checksum = content_.checksum, .name = database_.name, .rejected = kept.substr(options_.data_dir.size())});
     return {};
   }
 

@@ -79,6 +79,7 @@ class PlacedFiles {
   // The backup is all that this node shares with others.
   const bool is_alone_ = options_.candidate && options_.lease.is_in_bucket() && !options_.takes_peers;
   bool has_peers_ = false;
+  bool was_stopped_as_primary_ = false;  // with or without a handoff
   LastRun run_;
   std::vector<PlacedFile> placed_;
 };
@@ -112,6 +113,9 @@ void PlacedFiles::recall_last_run() {
       return is_own(event.node) && (event.kind == event_kind::kStart || event.kind == event_kind::kStop);
     });
     run_.was_stopped = last != nullptr && last->kind == event_kind::kStop;
+    was_stopped_as_primary_ = run_.was_stopped && timeline.value().newest([&](const TimelineEvent& event) {
+      return is_own(event.node) && event.kind == event_kind::kHandoff && event.at_ms >= last->at_ms;
+    }) != nullptr;
   }
   run_.has_plain_files = options_.program.serve.is_on;
   run_.chosen_directory = options_.program.serve.dir;
@@ -128,6 +132,7 @@ void PlacedFiles::recall_last_run() {
                         last->peer.url == advertised_url(options_);
   run_.has_led = (is_only_node || is_moved || roster.primary == node_.node()) && node_.epochs().synced <= roster.epoch;
   has_peers_ = !is_alone_ && !(is_only_node && run_.has_led);
+  was_stopped_as_primary_ = was_stopped_as_primary_ || (run_.was_stopped && run_.has_led);
 }
 
 Status PlacedFiles::examine(const DatabasePaths& paths) {
@@ -244,8 +249,11 @@ Status PlacedFiles::act(const PlacedFile& file) {
   const Checksum content = left.content.checksum;
   if (file.verdict == FileVerdict::kRestore) return give_up_unusable(left);
   if (file.verdict == FileVerdict::kCatchUp) return catch_up(left);
+  ChangedFile change{.checksum = content, .name = left.name};
+  if (was_stopped_as_primary_ && left.found.has_base && !left.found.may_be_crash && !left.restore)
+    change.follows = position_text(left.position);
   if (file.verdict != FileVerdict::kWrite) {
-    report_change(env_, options_, left.name, content);
+    report_change(env_, options_, change);
     return file.verdict == FileVerdict::kSetAside && !has_peers_ ? move_aside(left) : Status();
   }
   const Status accepted = file.on_backup ? continue_backup(left, *file.on_backup) : accept(left);
@@ -257,8 +265,8 @@ Status PlacedFiles::act(const PlacedFile& file) {
   const bool is_migration = left.restore && left.restore->newest == file.other.position && !left.restore->is_earlier;
   const bool replaces = left.is_other_file || left.found.content == FoundFile::Content::kKnown || file.on_backup;
   // Without its checksum it is no problem if it gives way, as befits the unconfirmed end of a failover.
-  report_taken(env_, options_, left.name, left.found.may_be_crash ? Checksum() : content, file.other.position,
-               replaces && !is_migration);
+  if (left.found.may_be_crash) change.checksum = Checksum();
+  report_taken(env_, options_, change, file.other.position, replaces && !is_migration);
   return {};
 }
 
@@ -276,7 +284,7 @@ Status PlacedFiles::catch_up(const LeftFile& left) {
 Status PlacedFiles::give_up_unusable(const LeftFile& left) {
   // The node's own file may have had its damage for long, and is left to the database's start.
   if (!left.is_other_file && !left.lacks_pages) return {};
-  if (left.is_damaged) report_change(env_, options_, left.name, left.content.checksum);
+  if (left.is_damaged) report_change(env_, options_, {.checksum = left.content.checksum, .name = left.name});
   if (left.lacks_pages) {
     const bool has_source = has_peers_ || is_alone_ || options_.backup.restores_if_empty;
     // Peers may be away, and `rm` on a mount deletes a stopped database only if its file is there.

@@ -24,7 +24,8 @@ Result<std::vector<ChangedFile>> read_changed_files(FileSystem& files, const std
     in >> std::hex >> file.checksum.value >> file.found_ms;
     if (!std::getline(in.ignore(), file.name, '\t') || !check_database_name(file.name).ok()) continue;
     std::getline(in, file.way_back, '\t');
-    std::getline(in, file.rejected);
+    std::getline(in, file.rejected, '\t');
+    std::getline(in, file.follows);
     all.push_back(file);
   }
   return all;
@@ -38,7 +39,7 @@ Status add_changed_file(FileSystem& files, const std::string& data_dir, const Ch
   std::ostringstream out;
   for (const ChangedFile& one : all) {
     out << std::hex << one.checksum.value << '\t' << one.found_ms << '\t' << one.name << '\t' << one.way_back << '\t'
-        << one.rejected << '\n';
+        << one.rejected << '\t' << one.follows << '\n';
   }
   return files.write_atomically(data_dir + kChangedFilesName, as_bytes(out.str()));
 }
@@ -70,6 +71,14 @@ TimelineEvent change_set_aside_event(const std::string& name) {
           .remedy =
               "on that node, 'litefs kept list' shows it. Take it with 'litefs kept restore', or repeat the change on "
               "the primary. Then 'litefs kept remove' ends this report"};
+}
+
+TimelineEvent change_sent_event(const std::string& name) {
+  return {.kind = "change-sent",
+          .what = "commits to " + name + " that had bypassed the node were sent to the primary, which has taken them",
+          .remedy =
+              "start their program with 'litefs run'. If they were not meant, 'litefs kept list' on the primary "
+              "shows the state that they have replaced"};
 }
 
 }  // namespace litefs

@@ -134,6 +134,10 @@ void IncidentWatch::post_report(const RunReport& report) {
   loop_.post([this, line = report.line()] { take_report(0, line); });
 }
 
+void IncidentWatch::post_event(TimelineEvent event) {
+  loop_.post([this, event = std::move(event)] { record(event); });
+}
+
 void IncidentWatch::set_uncovered(Uncovered uncovered) {
   loop_.post([this, uncovered = std::move(uncovered)] { uncovered_ = uncovered; });
 }

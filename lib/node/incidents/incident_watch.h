@@ -37,6 +37,7 @@ class IncidentWatch final : private NodeWatcher {
 
   // Any thread, while the loop runs.
   void post_report(const RunReport& report);
+  void post_event(TimelineEvent event);
   void set_uncovered(Uncovered uncovered);
   ProxyCounts& proxy_counts() { return proxy_counts_; }
 

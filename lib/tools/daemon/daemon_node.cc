@@ -107,6 +107,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   TRY(services_->serve());
   is_serving_ = true;
   watch_coverage();
+  if (StrayCommits::is_needed(options_)) stray_commits_.emplace(node);
   return {};
 }
 
@@ -173,6 +174,7 @@ void DaemonNode::begin_anew() {
 }
 
 void DaemonNode::stop() {
+  stray_commits_.reset();
   coverage_.reset();
   services_->stop();
   services_->node().set_front_end(nullptr);

@@ -20,6 +20,7 @@
 #include "tools/daemon/files_service.h"
 #include "tools/daemon/primary_service.h"
 #include "tools/daemon/store_nodes.h"
+#include "tools/daemon/stray_commits.h"
 #include "tools/daemon/trace_file.h"
 
 namespace litefs {
@@ -93,6 +94,7 @@ class DaemonNode {
   std::unique_ptr<PrimaryService> primary_service_;
   std::optional<TransactionTrace> trace_;
   std::unique_ptr<DaemonFrontEnd> front_end_;
+  std::optional<StrayCommits> stray_commits_;
 };
 
 }  // namespace litefs

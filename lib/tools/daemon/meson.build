@@ -31,6 +31,7 @@ tools_sources += files(
   'service_manager.cc',
   'standby_client.cc',
   'store_nodes.cc',
+  'stray_commits.cc',
   'trace_file.cc',
   'watchdog.cc',
   'will_executor.cc',

@@ -30,18 +30,6 @@ Result<std::string> whole_file_of(SourceDatabase& source, const std::string& dir
   return path;
 }
 
-// False: the node has not waited for all of it.
-Result<bool> send_whole_file(File& file, uint64_t size_bytes, BlockingHttp& call, Progress&& progress) {
-  Bytes buffer;
-  for (uint64_t at = 0; at < size_bytes; at += buffer.size()) {
-    progress.update(at, size_bytes);
-    buffer.resize(std::min<uint64_t>(kUploadStepBytes, size_bytes - at));
-    TRY(file.read_exactly(at, buffer));
-    if (!TRY(call.send(buffer))) return false;
-  }
-  return true;
-}
-
 // Answers its size.
 Result<uint64_t> receive_whole_file(File& file, BlockingHttp& call, Progress&& progress) {
   for (uint64_t at = 0;;) {
@@ -70,6 +58,23 @@ Result<Checksum> checksum_of_copy(File& file, uint64_t size_bytes, CommandContex
 
 }  // namespace
 
+Result<bool> send_import(File& file, uint64_t size_bytes, const ImportRequest& request, BlockingHttp& call,
+                         const std::function<void(uint64_t)>& progress) {
+  // No parameters of /import: an earlier release would ignore them.
+  const std::string route = !request.after.empty()  ? "/kept/continue?after=" + percent_encode(request.after) + "&"
+                            : request.keeps_present ? "/kept/import?"
+                                                    : "/import?";
+  TRY(call.begin("POST", route + "name=" + percent_encode(request.name), size_bytes));
+  Bytes buffer;
+  for (uint64_t at = 0; at < size_bytes; at += buffer.size()) {
+    progress(at);
+    buffer.resize(std::min<uint64_t>(kUploadStepBytes, size_bytes - at));
+    TRY(file.read_exactly(at, buffer));
+    if (!TRY(call.send(buffer))) return false;
+  }
+  return true;
+}
+
 Result<std::string> upload_database(FileSystem& files, const ImportRequest& request, CommandContext& context) {
   TRY(check_database_name(request.name));
   TemporaryDirectory temporary;
@@ -81,11 +86,10 @@ Result<std::string> upload_database(FileSystem& files, const ImportRequest& requ
   const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
   BlockingHttp call(transfer_patience(context));
   TRY(context.node.connect(call));
-  // Not a parameter of /import: an earlier release would ignore that, and keep nothing.
-  const std::string route = request.keeps_present ? "/kept/import" : "/import";
-  TRY(call.begin("POST", route + "?name=" + percent_encode(request.name), size_bytes));
+  std::optional<Progress> progress(std::in_place, context.err, context.err_is_terminal, "sending " + shown);
   const bool is_sent =
-      TRY(send_whole_file(*file, size_bytes, call, {context.err, context.err_is_terminal, "sending " + shown}));
+      TRY(send_import(*file, size_bytes, request, call, [&](uint64_t at) { progress->update(at, size_bytes); }));
+  progress.reset();
   source.reset();
   if (const Status answered = call.answer(); !answered.ok()) {
     const ErrorCode code = answered.error().code();

@@ -5,6 +5,11 @@
 
 namespace litefs {
 
+// Sends a whole database on a connected call, and tells `progress` how many bytes have gone. The caller reads the
+// answer. False: the node has not waited for all of it. Any thread may call this.
+Result<bool> send_import(File& file, uint64_t size_bytes, const ImportRequest& request, BlockingHttp& call,
+                         const std::function<void(uint64_t)>& progress);
+
 // Sends the file's committed state, with what its -wal or -journal says; the node checks it. Answers as
 // import_database().
 Result<std::string> upload_database(FileSystem& files, const ImportRequest& request, CommandContext& context);

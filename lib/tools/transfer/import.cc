@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "backup/bootstrap/local_data.h"
+#include "base/text_table.h"
 #include "db/kept/replaced_state.h"
 #include "db/state/paths.h"
 #include "env/beneath.h"
@@ -133,6 +134,16 @@ bool is_proved_state(FileSystem& files, const ImportRequest& request) {
   return content.ok() && content.value().checksum == *request.checksum;
 }
 
+Status check_position(FileSystem& files, const ImportRequest& request, NodeClient& node) {
+  if (request.after.empty()) return {};
+  const std::string path = database_path(node.data_dir(), request.name);
+  const bool is_there = TRY(files.exists(path)) && TRY(files.info(path)).size_bytes != 0;
+  const std::string position = is_there ? TRY(node.receive_text(position_request(request.name))) : kNoDatabase;
+  if (position == request.after) return {};
+  return Error(ErrorCode::kDiverged,
+               "'" + request.name + "' is at " + position + ", not at " + printable(request.after));
+}
+
 Result<std::string> import_file(ImportSource& file, const ImportRequest& request, const ImportTarget& target,
                                 CommandContext& context) {
   SourceDatabase& source = file.database();
@@ -144,7 +155,12 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
     return {};
   };
   ReplacedState present(target.files, target.data_dir, request.name);
-  if (request.keeps_present) options.before_change = [&] { return present.keep(*system_clock(), *system_random()); };
+  if (request.keeps_present || !request.after.empty()) {
+    options.before_change = [&]() -> Status {
+      TRY(check_position(target.files, request, context.node));
+      return request.keeps_present ? present.keep(*system_clock(), *system_random()) : Status();
+    };
+  }
   options.progress = [&](uint64_t copied_bytes) {
     if (!progress) progress.emplace(context.err, context.err_is_terminal, "importing " + request.name);
     progress->update(copied_bytes, source.size_bytes());
@@ -163,7 +179,8 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   // Before it is a part of a line that is sent.
   TRY(check_database_name(request.name));
   Result<std::string> allowed = context.node.ask(import_request(request.name));
-  if (!allowed.ok() && !import_replaces(allowed.error())) return allowed;
+  if (!allowed.ok() && (!import_replaces(allowed.error()) || !request.after.empty())) return allowed;
+  TRY(check_position(files, request, context.node));  // and again under the write lock
   const bool is_proved = is_proved_state(files, request);
   TRY(context.check_interrupted());
   const auto open_source = [&](const std::string& staging) {
@@ -192,6 +209,7 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   ImportRequest checked = request;
   checked.keeps_present = request.keeps_present || (!is_proved && file->database().may_be_damaged());
   const auto remove = [&]() -> Status {
+    if (!request.after.empty()) return Error(ErrorCode::kDiverged, "it has no position");
     if (checked.keeps_present)
       TRY(ReplacedState(*place, context.node.data_dir(), request.name).keep(*system_clock(), *system_random()));
     TRY(delete_database(files, request.name, context));

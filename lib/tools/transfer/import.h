@@ -17,6 +17,9 @@
 
 namespace litefs {
 
+// In place of a position: the database does not exist.
+inline constexpr const char* kNoDatabase = "none";
+
 struct ImportRequest {
   std::string file;  // "-": standard input
   std::string name;
@@ -24,6 +27,8 @@ struct ImportRequest {
   bool keeps_present = false;  // as replaced_state.h describes
   // Of the node's own state that the file is to be. If the file has it, its pages are copied without SQLite's check.
   std::optional<Checksum> checksum{};
+  // TXID/CHECKSUM or kNoDatabase: the import fails with kDiverged unless the database is at that position. Empty: any.
+  std::string after{};
 };
 
 // The line that says what has been done.

@@ -18,6 +18,11 @@ Result<int> import_command(CliCall& call) {
   if (call.has("name")) words.push_back(call.value("name"));
   if (words.size() != 2) return call.wrong("import takes a file and a database's name");
   ImportRequest request{.file = words[0], .name = words[1], .keeps_present = call.has("keep")};
+  if (call.has("after")) {
+    request.after = call.value("after");
+    request.keeps_present = true;
+    if (request.after.empty()) return call.wrong("-after takes TXID/CHECKSUM, or none");
+  }
   request.wait = TRY(call.duration("wait", request.wait));
   return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
     if (context.node.is_remote()) return upload_database(files, request, context);

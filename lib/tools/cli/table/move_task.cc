@@ -5,10 +5,11 @@ namespace litefs {
 namespace {
 
 CliCommand import_entry() {
-  return {.name = "import",
-          .summary = "make a SQLite file the content of a database",
-          .forms = {"FILE NAME", "-name NAME FILE"},
-          .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
+  return {
+      .name = "import",
+      .summary = "make a SQLite file the content of a database",
+      .forms = {"FILE NAME", "-name NAME FILE"},
+      .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
 transaction that replicas get like any other. NAME is made, or replaced as a whole; its journal mode stays, and a
 new one gets FILE's. FILE may be - for standard input. It is checked first (PRAGMA integrity_check) and never
 changed; a -wal or -journal beside it is taken into account.
@@ -16,16 +17,17 @@ changed; a -wal or -journal beside it is taken into account.
 Applications may have NAME open. In WAL, readers keep their snapshot and then see the new content, and only a writer
 is waited for; in the other modes readers too. Where the page size differs and NAME is in WAL, nobody else may have
 it open.)",
-          .terms = {{"-name NAME", "the database, as LiteFS takes it"},
-                    {"-keep", "first keep the present state, for 'litefs kept restore'"},
-                    kWaitFlag,
-                    kConfigFlag,
-                    kDataFlag,
-                    kUrlFlag,
-                    kJsonFlag},
-          .notes = R"(With -url, a file in WAL mode or from a pipe is first copied to $TMPDIR, which needs room for
+      .terms = {{"-name NAME", "the database, as LiteFS takes it"},
+                {"-keep", "first keep the present state, for 'litefs kept restore'"},
+                {"-after POSITION", "as -keep, but only if NAME is still at TXID/CHECKSUM; none: if it does not exist"},
+                kWaitFlag,
+                kConfigFlag,
+                kDataFlag,
+                kUrlFlag,
+                kJsonFlag},
+      .notes = R"(With -url, a file in WAL mode or from a pipe is first copied to $TMPDIR, which needs room for
 twice its size. The node then waits 30 seconds for applications, and -wait has no effect on that.)",
-          .run = import_command};
+      .run = import_command};
 }
 
 CliCommand export_entry() {
