@@ -24,6 +24,12 @@ std::string last_refusal() { return refusal(); }
 
 void forget_refusal() { refusal().clear(); }
 
+// sqlite3_is_interrupted() needs SQLite 3.41. The parser asks the same at white space, and calls no callback for it.
+bool is_interrupted(sqlite3* db) {
+  sqlite3_stmt* none = nullptr;
+  return sqlite3_prepare_v2(db, " ", 1, &none, nullptr) == SQLITE_INTERRUPT;
+}
+
 int open_code(const Error& error) {
   switch (error.code()) {
     case ErrorCode::kTimedOut:

@@ -19,6 +19,9 @@ int refuse(int code, const std::string& file, const std::string& why);
 std::string last_refusal();
 void forget_refusal();
 
+// Whether sqlite3_interrupt() has been called for the statement that is under way. On the thread that runs it.
+bool is_interrupted(sqlite3* db);
+
 // What an open that is refused answers: SQLITE_BUSY where trying later may help, SQLITE_READONLY, SQLITE_FULL, else
 // SQLITE_CANTOPEN.
 int open_code(const Error& error);

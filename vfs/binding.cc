@@ -51,6 +51,12 @@ std::shared_ptr<FileGate> Binding::gate(const std::string& database) {
   return gate;
 }
 
+bool Binding::is_first_bypass(const std::string& database) {
+  constexpr size_t kBypassedMax = 100;
+  MutexLock lock(mutex_);
+  return bypassed_.size() < kBypassedMax && bypassed_.insert(database).second;
+}
+
 void Binding::add_connection(const char* name, sqlite3_file* database) {
   MutexLock lock(mutex_);
   connections_[name] = database;

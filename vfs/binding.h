@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "base/mutex.h"
@@ -27,6 +28,7 @@ class Binding {
   bool is_guest() const { return access_.is_guest(); }
   const Options& options() const { return access_.options(); }
   const Log& log() const { return access_.log(); }
+  NodeAccess& access() const { return access_; }
   PastStates& past() const { return access_.past(); }
 
   // The file of a path, or nothing where it does not lie in DATA/db.
@@ -48,12 +50,16 @@ class Binding {
   // Null: the name is another VFS's, which stands between SQLite and this one.
   sqlite3_file* connection(const char* name);
 
+  // True once for each of the first names: a connection has opened this database by another VFS.
+  bool is_first_bypass(const std::string& database);
+
  private:
   litefs_node& handle_;
   NodeAccess& access_;
   Mutex mutex_;
   std::map<std::string, std::weak_ptr<FileGate>> gates_ GUARDED_BY(mutex_);
   std::map<const char*, sqlite3_file*> connections_ GUARDED_BY(mutex_);
+  std::set<std::string> bypassed_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

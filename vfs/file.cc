@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "db/capture/journal_capture.h"
+#include "embed/cancellation.h"
 #include "env/per_process.h"
 #include "sqlite/locks.h"
 #include "sqlite/wal.h"
@@ -104,9 +105,32 @@ int read_file(sqlite3_file* f, void* out, int size, sqlite3_int64 at) {
   return methods_of(f).xRead(real_of(f), out, size, at);
 }
 
+// ---- commits that wait after they have happened (durability.at: response) ----
+
+bool is_to_be_confirmed(const State& database) {
+  return !*database.durability && database.binding->access().confirms_commits(database.name.database);
+}
+
+void mark_commit(State& database) {
+  if (is_to_be_confirmed(database)) database.mark = database.binding->access().mark_commit();
+}
+
+// SQLite has committed, and in WAL mode has released its write lock. It still hands an error to its caller.
+int confirm_commit(State& database) try {
+  if (!database.mark) mark_commit(database);  // the transaction has written nothing
+  const std::optional<Result<CommitMark>> mark = std::exchange(database.mark, std::nullopt);
+  if (!mark) return SQLITE_OK;
+  const CancelScope until_interrupt([&] { return database.handle && is_interrupted(*database.handle); });
+  const Status confirmed = database.binding->access().confirm_commit(database.name.database, *mark);
+  return confirmed.ok() ? SQLITE_OK : refuse(kOutcomeUnknownCode, database.name.text(), confirmed.error().message());
+} catch (const std::exception& error) {
+  return refuse(kOutcomeUnknownCode, database.name.text(), error.what());
+}
+
 // `f` is a -wal, and its writer is about to publish the commit frame at this offset.
 int commit_frame(sqlite3_file* f, uint64_t offset_bytes) {
   State& state = state_of(f);
+  if (state.connection) mark_commit(*state.connection);
   const Status passed = state.gate->before_commit({state.name, offset_bytes, *state.durability});
   if (passed.ok()) {
     state.gate->commit_frame_written();
@@ -201,6 +225,7 @@ int lock_file(sqlite3_file* f, int level) {
   if (state.binding->forked()) return refuse_fork(f, SQLITE_IOERR_LOCK);
   // SHARED is a reader's, and EXCLUSIVE alone is who plays back a journal or closes last.
   if (level == SQLITE_LOCK_RESERVED) {
+    state.mark.reset();
     if (Status may = state.gate->may_write(); !may.ok()) return refuse_writer(f, may.error());
   }
   auto lock = [&] { return methods_of(f).xLock(real_of(f), level); };
@@ -236,7 +261,7 @@ Status set_durability(State& state, const char* words) {
   }
   if (state.binding->is_guest()) return Error(ErrorCode::kUnsupported, "with 'litefs serve' only its configuration sets it");
   const Options& options = state.binding->options();
-  Durability wanted = options.durability.of(state.name.database);
+  Durability wanted = options.durability.wanted_of(state.name.database);
   TRY(wanted.set_words(words));
   if (wanted.level == Durability::Level::kQuorum && !options.lease.elects())
     return Error(ErrorCode::kInvalid, kQuorumNeedsVoters);
@@ -247,7 +272,10 @@ Status set_durability(State& state, const char* words) {
 // Answers what holds from here on.
 int pragma_durability(State& state, char** words) try {
   const Status set = words[2] ? set_durability(state, words[2]) : Status();
-  const Durability now = state.durability->value_or(state.binding->options().durability.of(state.name.database));
+  const DurabilityOptions& configured = state.binding->options().durability;
+  const std::string& name = state.name.database;
+  const Durability now =
+      state.durability->value_or(is_to_be_confirmed(state) ? configured.wanted_of(name) : configured.of(name));
   words[0] = sqlite3_mprintf("%s", (set.ok() ? now.words() : "litefs_durability: " + set.error().message()).c_str());
   return set.ok() ? SQLITE_OK : SQLITE_ERROR;
 } catch (const std::bad_alloc&) {
@@ -267,8 +295,17 @@ int control_pragma(sqlite3_file* f, char** words) {
 
 // `f` is a database that is about to commit. `super_journal`: null where it does so alone.
 int join_group(sqlite3_file* f, const char* super_journal) try {
-  if (!super_journal) return SQLITE_OK;
-  const State& state = state_of(f);
+  State& state = state_of(f);
+  if (!super_journal) {
+    mark_commit(state);
+    return SQLITE_OK;
+  }
+  // SQLite drops the errors of such a commit's last step.
+  if (is_to_be_confirmed(state)) {
+    return refuse(SQLITE_IOERR_WRITE, state.name.text(),
+                  "in a rollback mode a commit over several databases cannot wait for the backup, or at the response: "
+                  "use WAL, or give the connection a PRAGMA litefs_durability");
+  }
   const Durability wanted = state.durability->value_or(state.binding->options().durability.of(state.name.database));
   if (state.binding->file_at(super_journal)) {
     if (*state.durability) of_group = wanted.and_also(of_group.value_or(Durability()));
@@ -298,6 +335,12 @@ int control_file(sqlite3_file* f, int op, void* argument) {
     }
     case SQLITE_FCNTL_SYNC:
       if (const int code = join_group(f, static_cast<const char*>(argument)); code != SQLITE_OK) return code;
+      return methods_of(f).xFileControl(real_of(f), op, argument);
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+      if (const int code = confirm_commit(state_of(f)); code != SQLITE_OK) return code;
+      return methods_of(f).xFileControl(real_of(f), op, argument);
+    case SQLITE_FCNTL_PDB:
+      state_of(f).handle = static_cast<sqlite3**>(argument);
       return methods_of(f).xFileControl(real_of(f), op, argument);
     case SQLITE_FCNTL_CKPT_DONE:
       state_of(f).gate->checkpoint_ended();
@@ -359,6 +402,7 @@ int lock_index(sqlite3_file* f, int at, int n, int flags) {
   State& state = state_of(f);
   if (state.binding->forked()) return refuse_fork(f, SQLITE_IOERR_SHMLOCK);
   if (begins_write(state, at, flags)) {
+    state.mark.reset();
     if (Status may = state.gate->may_write(); !may.ok()) return refuse_writer(f, may.error());
   }
   const int code = methods_of(f).xShmLock(real_of(f), at, n, flags);

@@ -43,8 +43,10 @@ struct VfsFile::State {
   uint32_t read_locks = 0;                                            // of the WAL, held shared: one bit each
   CommitFrameWatch commit_frames{};                                   // of -wal
   CheckpointGuard checkpoints{};
-  const State* connection = nullptr;  // of -wal: its database's, which SQLite closes after it; null: not known
+  State* connection = nullptr;        // of -wal: its database's, which SQLite closes after it; null: not known
   bool sync_told = false;             // the gate has been told of a sync of this file
+  sqlite3* const* handle = nullptr;   // a database's: where SQLite keeps the connection that uses it; null: not known
+  std::optional<Result<CommitMark>> mark{};  // a database's: of the commit that is under way, if it is to be confirmed
   // PRAGMA litefs_durability; nothing: as configured. A connection's database and its -wal share it.
   std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };

@@ -1,11 +1,10 @@
 #include "vfs/functions.h"
 
-#include <algorithm>
-#include <chrono>
 #include <limits>
 #include <optional>
 
 #include "base/types.h"
+#include "embed/cancellation.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
@@ -129,34 +128,11 @@ Result<unsigned> timeout_ms_of(sqlite3_value* value) {
   return static_cast<unsigned>(*timeout_ms);
 }
 
-// sqlite3_is_interrupted() needs SQLite 3.41. The parser asks the same at white space, and calls no callback for it.
-bool is_interrupted(const Call& call) {
-  sqlite3_stmt* none = nullptr;
-  return sqlite3_prepare_v2(sqlite3_context_db_handle(call.context), " ", 1, &none, nullptr) == SQLITE_INTERRUPT;
-}
-
-// As litefs_wait_position(). LITEFS_CANCELLED: the statement is interrupted.
-int wait_unless_interrupted(const Call& call, const std::string& database, const litefs_position& wanted,
-                            unsigned timeout_ms) {
-  using std::chrono::milliseconds, std::chrono::steady_clock;
-  constexpr milliseconds kLookEvery{100};
-  for (const steady_clock::time_point until = steady_clock::now() + milliseconds(timeout_ms);;) {
-    const milliseconds part =
-        std::clamp(std::chrono::ceil<milliseconds>(until - steady_clock::now()), milliseconds(0), kLookEvery);
-    const int result = litefs_wait_position(call.node, database.c_str(), &wanted, static_cast<unsigned>(part.count()));
-    // A replica with another history is put right by its primary.
-    const bool may_change = result == LITEFS_TIMED_OUT ||
-                            (result == LITEFS_DIVERGED && call.node->access()->role() != NodeRole::kPrimary);
-    if (!may_change || steady_clock::now() >= until) return result;
-    if (is_interrupted(call)) return LITEFS_CANCELLED;
-  }
-}
-
 Status wait(const Call& call) {
   const litefs_position wanted = TRY(wanted_position(call.arguments[0]));
   const unsigned timeout_ms = TRY(timeout_ms_of(call.arguments[1]));
   const std::string database = TRY(database_of(call, 2));
-  const int result = wait_unless_interrupted(call, database, wanted, timeout_ms);
+  const int result = litefs_wait_position(call.node, database.c_str(), &wanted, timeout_ms);
   if (result != LITEFS_TIMED_OUT) TRY(checked(call, result));
   sqlite3_result_int(call.context, result == LITEFS_OK ? 1 : 0);
   return {};
@@ -211,14 +187,15 @@ constexpr Function kFunctions[] = {{"litefs_role", 0, 0, role},
 void run(sqlite3_context* context, int argument_count, sqlite3_value** arguments) {
   const auto& function = *static_cast<const Function*>(sqlite3_user_data(context));
   try {
+    sqlite3* const db = sqlite3_context_db_handle(context);
+    const CancelScope until_interrupt([db] { return is_interrupted(db); });
     const bool names_schema = function.run == backup_sync && argument_count > 0;
     const auto* schema = names_schema ? reinterpret_cast<const char*>(sqlite3_value_text(arguments[0])) : nullptr;
-    Result<std::shared_ptr<Binding>> binding = node_of(sqlite3_context_db_handle(context), schema);
+    Result<std::shared_ptr<Binding>> binding = node_of(db, schema);
     Status done = binding.ok() ? function.run({context, argument_count, arguments, &binding.value()->handle()})
                                : Status(binding.error());
     if (done.ok()) return;
-    if (is_interrupted({context, argument_count, arguments, nullptr}))
-      return sqlite3_result_error_code(context, SQLITE_INTERRUPT);
+    if (is_wait_cancelled()) return sqlite3_result_error_code(context, SQLITE_INTERRUPT);
     const std::string message = std::string(function.name) + ": " + done.error().message();
     sqlite3_result_error(context, message.c_str(), -1);
   } catch (const std::bad_alloc&) {

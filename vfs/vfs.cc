@@ -7,6 +7,7 @@
 #include <atomic>
 #include <map>
 
+#include "db/state/paths.h"
 #include "env/per_process.h"
 #include "import/upload_import.h"
 #include "litefs/litefs.h"
@@ -366,6 +367,27 @@ int find_real(const NamedVfs& vfs, sqlite3_vfs*& real) {
   return real && real->iVersion >= 3 ? SQLITE_OK : SQLITE_ERROR;
 }
 
+// SQLite calls it for each connection that this process opens.
+int notice_bypass(sqlite3* db, char** /*message*/, const sqlite3_api_routines* /*api*/) try {
+  const char* const path = sqlite3_db_filename(db, "main");
+  const char* name = nullptr;
+  if (!path || !*path || sqlite3_db_readonly(db, "main") != 0 ||
+      sqlite3_file_control(db, "main", kControlDatabaseName, static_cast<void*>(&name)) == SQLITE_OK) {
+    return SQLITE_OK;
+  }
+  for (const NamedVfs* vfs = first_vfs; vfs; vfs = vfs->next) {
+    const std::shared_ptr<Binding> binding = vfs->root.lies_elsewhere(path) ? nullptr : registration().bound(*vfs);
+    if (!binding || binding->forked() || binding->is_guest()) continue;  // `litefs serve` follows plain files
+    const std::optional<FileName> file = binding->file_at(path);
+    const NodeUser user(registration().users);
+    if (user && file && check_database_name(file->text()).ok() && binding->is_first_bypass(file->text()))
+      binding->access().report_bypass(file->text());
+  }
+  return SQLITE_OK;
+} catch (const std::exception&) {
+  return SQLITE_OK;  // the connection is none of ours to fail
+}
+
 int refuse_name(litefs_node& node) {
   return node.fail(SQLITE_BUSY, "this process has a VFS '" + node.access()->vfs_name() +
                                     "' already: give each node a litefs_options.vfs_name of its own");
@@ -383,6 +405,8 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
     if (!real || real->iVersion < 3) return SQLITE_ERROR;
     install_hooks(*real, access.options().data_dir);
   }
+  if (const int code = sqlite3_auto_extension(reinterpret_cast<void (*)()>(notice_bypass)); code != SQLITE_OK)
+    return code;
   vfs.root.set(access.root());
   one.bindings.emplace(&vfs, std::make_shared<Binding>(node));
   access.importer().set([&access](const ImportJob& job) { return import_upload(access, job); });

@@ -71,7 +71,8 @@ Status Durability::set_words(const std::string& words) {
       TRY(word == "durable" ? set(word, "true") : set("level", word));
     }
   }
-  if (in_backup) return Error(ErrorCode::kInvalid, "a commit cannot wait for the backup; call litefs_backup_sync()");
+  if (in_backup)
+    return Error(ErrorCode::kInvalid, "only the configuration sets the level backup; call litefs_backup_sync()");
   return {};
 }
 

@@ -168,6 +168,53 @@ Status check_required(const litefs_options& given, const ConfigReport& report) {
   return invalid_options("primary_url is missing; a replica finds the primary by it, as http://host:20202");
 }
 
+Status errors_of(const ConfigLayers& layers, const ConfigReport& report) {
+  std::string lines;
+  for (const ConfigFinding& finding : report.findings) {
+    if (finding.severity == ConfigFinding::Severity::kError)
+      lines += (lines.empty() ? "" : "\n") + layers.text_of(finding);
+  }
+  return lines.empty() ? Status() : invalid_options(lines);
+}
+
+// The release; then the texts and the settings, each after their number. A setting without a value has an empty one.
+std::string encode_layers(const ConfigLayers& layers) {
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.string(LITEFS_VERSION_STRING);
+  out.varint(layers.texts.size());
+  for (const ConfigLayers::Text& text : layers.texts) {
+    out.string(text.name);
+    out.string(text.text);
+  }
+  out.varint(layers.settings.size());
+  for (const ConfigLayers::Setting& setting : layers.settings) {
+    out.string(setting.key);
+    out.string(setting.value ? yaml_text(*setting.value) : "");
+  }
+  return {bytes.begin(), bytes.end()};
+}
+
+Result<ConfigLayers> decode_layers(const std::string& bytes) {
+  ByteReader in(as_bytes(bytes), "a configuration");
+  const std::string release = TRY(in.string(bytes.size()));
+  if (release != LITEFS_VERSION_STRING)
+    return invalid_options("it is of release " LITEFS_VERSION_STRING ", and the library of " + release);
+  ConfigLayers layers;
+  for (uint64_t left = TRY(in.varint()); left > 0; --left) {
+    ConfigLayers::Text& text = layers.texts.emplace_back();
+    text.name = TRY(in.string(bytes.size()));
+    text.text = TRY(in.string(bytes.size()));
+  }
+  for (uint64_t left = TRY(in.varint()); left > 0; --left) {
+    ConfigLayers::Setting& setting = layers.settings.emplace_back();
+    setting.name = setting.key = TRY(in.string(bytes.size()));
+    const std::string value = TRY(in.string(bytes.size()));
+    if (!value.empty()) setting.value = TRY(parse_yaml(value, setting.name));
+  }
+  return layers;
+}
+
 Result<std::string> vfs_name_of(const litefs_options& given) {
   const std::string name = given.vfs_name ? given.vfs_name : kStandardVfsName;
   // So it needs no escapes in a URI.
@@ -193,12 +240,7 @@ Result<OpenOptions> read_open_options(const litefs_options& callers) {
   std::map<std::string, int> key_lines;
   ConfigReport report = check_layers(layers, context_of_process(), key_lines);
   judge_command_keys(key_lines, given.config_path != nullptr, report);
-  std::string errors;
-  for (const ConfigFinding& finding : report.findings) {
-    if (finding.severity == ConfigFinding::Severity::kError)
-      errors += (errors.empty() ? "" : "\n") + layers.text_of(finding);
-  }
-  if (!errors.empty()) return invalid_options(errors);
+  TRY(errors_of(layers, report));
   TRY(check_required(given, report));
   Options& options = report.options;
   options.fuse_dir.clear();
@@ -213,8 +255,21 @@ Result<OpenOptions> read_open_options(const litefs_options& callers) {
       log.info("a note on the configuration").kv("detail", layers.text_of(finding));
     }
   }
-  std::string vfs_name = TRY(vfs_name_of(given));
-  return OpenOptions{std::move(options), log, std::move(vfs_name)};
+  OpenOptions read{std::move(options), log};
+  read.vfs_name = TRY(vfs_name_of(given));
+  read.has_log = given.log != nullptr;
+  const char* const witness = given.witness_program ? given.witness_program : secure_getenv("LITEFS_WITNESS");
+  read.witness_program = witness ? witness : "";
+  if (!read.witness_program.empty()) read.configuration = encode_layers(layers);
+  return read;
+}
+
+Result<Options> read_sent_configuration(const std::string& configuration) {
+  const ConfigLayers layers = TRY(decode_layers(configuration));
+  std::map<std::string, int> key_lines;
+  ConfigReport report = check_layers(layers, context_of_process(), key_lines);
+  TRY(errors_of(layers, report));
+  return std::move(report.options);
 }
 
 }  // namespace litefs

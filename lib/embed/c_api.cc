@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "config/open_options.h"
+#include "embed/cancellation.h"
 #include "env/host_descriptors.h"
 #include "env/process.h"
 #include "env/quiet_signals.h"
@@ -40,6 +41,13 @@ int result_of(ErrorCode code) {
   return LITEFS_INTERNAL;
 }
 
+// A cancelled wait has ended as at its deadline.
+int fail_with(litefs_node& node, const Error& error) {
+  if (error.code() == ErrorCode::kTimedOut && is_wait_cancelled())
+    return node.fail(LITEFS_CANCELLED, wait_cancelled().message());
+  return node.fail(result_of(error.code()), error.message());
+}
+
 // Opens the node on a thread of its own, so that the node's threads take no signals. The caller's thread still does: it
 // may have to wait for another process.
 Status open_quietly(litefs_node& node, const litefs_options& options) {
@@ -47,7 +55,10 @@ Status open_quietly(litefs_node& node, const litefs_options& options) {
   std::future<Status> opened;
   {
     QuietSignals quiet;
-    opened = std::async(std::launch::async, [&] { return node.open(options); });
+    opened = std::async(std::launch::async, [&, cancel = cancel_in_use()] {
+      use_cancel(cancel);
+      return node.open(options);
+    });
   }
   return opened.get();
 }
@@ -60,11 +71,13 @@ int call(litefs_node* node, Work work) {
   if (!node) return LITEFS_INVALID;
   if (node->forked()) return LITEFS_FORKED;
   try {
-    if (!node->access()) return node->fail(LITEFS_INVALID, "the node could not be opened");
+    if (!node->access()) return node->fail(LITEFS_INVALID, "the node could not be opened, or has been stopped");
     Status done = work(*node->access());
-    return done.ok() ? LITEFS_OK : node->fail(result_of(done.error().code()), done.error().message());
+    return done.ok() ? LITEFS_OK : fail_with(*node, done.error());
   } catch (const std::bad_alloc&) {
     return LITEFS_NO_MEMORY;
+  } catch (const std::system_error& error) {
+    return node->fail(LITEFS_UNAVAILABLE, error.what());  // a thread could not be started
   } catch (const std::exception& error) {
     return node->fail(LITEFS_INTERNAL, error.what());
   } catch (...) {
@@ -98,6 +111,9 @@ int role_of(NodeRole role) {
   return LITEFS_ROLE_STARTING;
 }
 
+// The steps of a promotion or a handoff have far shorter limits of their own.
+constexpr std::chrono::hours kRoleChangeMax{1};
+
 // Waits for the end of what `ask` begins.
 Status ask_roles(NodeAccess& access, const std::string& command,
                  const std::function<void(RoleRequests&, RoleRequests::Done)>& ask) {
@@ -110,7 +126,7 @@ Status ask_roles(NodeAccess& access, const std::string& command,
   std::future<Status> end = ended->get_future();
   ask(own->node().requests(),
       [ended](const Result<std::string>& done) { ended->set_value(done.ok() ? Status() : done.error()); });
-  return end.get();
+  return await_outcome(std::move(end), std::chrono::steady_clock::now() + kRoleChangeMax);
 }
 
 }  // namespace
@@ -129,7 +145,7 @@ Status litefs_node::open_client(const std::string& data_dir) {
   return {};
 }
 
-Status litefs_node::close() {
+Status litefs_node::leave() {
   if (events_.is_calling()) return Error(ErrorCode::kBusy, "the node cannot be closed from within a callback");
   std::function<Status()> before_close;
   {
@@ -138,8 +154,21 @@ Status litefs_node::close() {
   }
   if (before_close) TRY(before_close());
   events_.stop();
+  set_before_close(nullptr);
+  return {};
+}
+
+Status litefs_node::close() {
+  TRY(leave());
   access_.reset();
   return {};
+}
+
+Status litefs_node::stop(std::chrono::milliseconds timeout) {
+  TRY(leave());
+  Status sent = access_->stop(timeout);
+  access_.reset();
+  return sent;
 }
 
 void litefs_node::set_before_close(std::function<Status()> before_close) {
@@ -190,7 +219,7 @@ int litefs_open(const litefs_options* options, litefs_node** node) {
     *node = new litefs_node;
     Status opened = options ? open_quietly(**node, *options) : Status(missing("options"));
     if (opened.ok()) return LITEFS_OK;
-    return (*node)->fail(result_of(opened.error().code()), opened.error().message());
+    return fail_with(**node, opened.error());
   } catch (const std::bad_alloc&) {
     delete *node;
     *node = nullptr;
@@ -212,6 +241,23 @@ int litefs_close(litefs_node* node) {
   } catch (const std::exception& error) {
     return node->fail(LITEFS_INTERNAL, error.what());
   }
+}
+
+int litefs_stop(litefs_node* node, unsigned timeout_ms) {
+  return call(node, [&](NodeAccess&) { return node->stop(std::chrono::milliseconds(timeout_ms)); });
+}
+
+litefs_cancel* litefs_cancel_create() { return new (std::nothrow) litefs_cancel; }
+
+void litefs_cancel_request(litefs_cancel* cancel) {
+  if (cancel) cancel->is_requested = true;
+}
+
+litefs_cancel* litefs_cancel_use(litefs_cancel* cancel) { return use_cancel(cancel); }
+
+void litefs_cancel_free(litefs_cancel* cancel) {
+  if (cancel == cancel_in_use()) use_cancel(nullptr);
+  delete cancel;
 }
 
 const char* litefs_message(litefs_node* node) {

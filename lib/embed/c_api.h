@@ -2,6 +2,7 @@
 // litefs/litefs.h.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -18,8 +19,10 @@ struct litefs_node final : private litefs::NodeListener {
   // As a client that never runs the node itself.
   litefs::Status open_client(const std::string& data_dir);
   litefs::Status close();
+  // It is open.
+  litefs::Status stop(std::chrono::milliseconds timeout);
 
-  // Null: it could not be opened.
+  // Null: it could not be opened, or has been stopped.
   litefs::NodeAccess* access() { return access_.get(); }
   bool forked() const { return guard_ && guard_->forked(); }
   litefs::Events& events() { return events_; }
@@ -30,6 +33,9 @@ struct litefs_node final : private litefs::NodeListener {
   std::string message();
 
  private:
+  // Ends what uses the node. kBusy: it cannot, and nothing has changed.
+  litefs::Status leave();
+
   void role_changed() override { events_.role_changed(); }
   void position_moved(const std::string& name) override { events_.position_moved(name); }
   void process_exits() override { events_.mute(); }

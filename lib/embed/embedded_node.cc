@@ -1,6 +1,7 @@
 #include "embed/embedded_node.h"
 
 #include "db/capture/wal_capture.h"
+#include "embed/cancellation.h"
 #include "env/process.h"
 #include "node/database_catalog.h"
 #include "node/primary/tail_poller.h"
@@ -21,22 +22,22 @@ void follow_all(EmbeddedNode& owner) {
 }  // namespace
 
 Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options, const Log& log, NodeListener& listener,
-                                                         const StartContext& context) {
+                                                         const StartContext& context) try {
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
-  const NodeEnvironment environment{self->files_,     *self->clock_, *self->random_,
-                                    system_runtime(), log,           context.metrics};
-  self->services_ = TRY(NodeServices::create(environment, options, {.importer = context.importer}));
+  NodeEnvironment environment{self->files_, *self->clock_, *self->random_, system_runtime(), log, context.metrics};
+  environment.witness = context.witness;
+  NodeServices::Settings settings{.importer = context.importer, .has_log = context.has_log};
+  if (cancel_in_use()) settings.is_cancelled = is_wait_cancelled;
+  self->services_ = TRY(NodeServices::create(environment, options, settings));
   self->node_ = &self->services_->node();
   const OtherProcesses others = TRY(context.taken());
   self->node_->set_front_end(self.get());
   TRY(self->node_->open_databases(others.clients || others.orphans));
   if (others.clients && self->node_->may_capture()) follow_all(*self);
   TRY(self->services_->serve());
-  if (options.durability.at_response && options.durability.wants_copies()) {
-    log.warning("this program's commits do not wait for their durability level, as it has no proxy")
-        .kv("to_mend", "set durability.at: commit for replicas, and call litefs_backup_sync() for the backup");
-  }
   return self;
+} catch (const std::system_error& error) {
+  return Error(ErrorCode::kUnavailable, std::string("the node cannot start: ") + error.what());
 }
 
 // Connections that were opened on the replica tell nothing of their commits.

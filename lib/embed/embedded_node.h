@@ -36,6 +36,8 @@ class EmbeddedNode final : public NodeCalls, private FrontEnd {
     Importer importer;
     // Called when the node has taken the data directory and the port. An error ends the start.
     std::function<Result<OtherProcesses>()> taken{};
+    DeathWitness* witness = nullptr;  // outlives the node
+    bool has_log = true;
   };
   static Result<std::unique_ptr<EmbeddedNode>> open(const Options& options, const Log& log, NodeListener& listener,
                                                     const StartContext& context);
@@ -48,6 +50,8 @@ class EmbeddedNode final : public NodeCalls, private FrontEnd {
 
   // Node::stop(), and what has to end before.
   void stop();
+  // After stop(), as NodeServices has it.
+  const Status& backup_outcome() const { return services_->backup_outcome(); }
   // Whether any process has this database's -shm mapped.
   Result<bool> index_in_use(const std::string& name);
 

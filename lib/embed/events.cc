@@ -1,10 +1,9 @@
 #include "embed/events.h"
 
+#include "env/quiet_signals.h"
 #include "env/worker_pool.h"
 
 namespace litefs {
-
-Events::Events() : thread_([this] { run(); }) {}
 
 Events::~Events() { stop(); }
 
@@ -17,6 +16,13 @@ void Events::mute() {
 void Events::stop() {
   mute();
   if (thread_.joinable()) thread_.join();
+  thread_id_ = std::thread::id();  // another thread may get that id
+}
+
+void Events::start() {
+  if (stopping_ || thread_.joinable()) return;
+  const QuietSignals quiet;
+  thread_ = std::thread([this] { run(); });
 }
 
 void Events::wait_called() {
@@ -25,6 +31,7 @@ void Events::wait_called() {
 
 void Events::on_role(std::function<void()> told) {
   MutexLock lock(mutex_);
+  if (told) start();
   role_ = std::move(told);
   role_pending_ = role_ != nullptr;
   wake_.notify_all();
@@ -33,6 +40,7 @@ void Events::on_role(std::function<void()> told) {
 
 void Events::on_position(std::function<void(const std::string& name)> told) {
   MutexLock lock(mutex_);
+  if (told) start();
   position_ = std::move(told);
   moved_.clear();
   wait_called();
@@ -52,6 +60,7 @@ void Events::position_moved(const std::string& name) {
 
 void Events::run() {
   name_thread("events");
+  thread_id_ = std::this_thread::get_id();
   MutexLock lock(mutex_);
   for (;;) {
     while (!stopping_ && !role_pending_ && moved_.empty()) wake_.wait(mutex_);

@@ -1,10 +1,12 @@
 // Tells an application of a node's role and of its databases' positions, on a thread of its own and under no lock.
+// The first function that is set starts that thread; std::system_error says that it could not.
 //
 // What happens during a call is noted once: the next call tells how things are then. So at most one role and one
 // position for each database wait. Thread rule: any thread; stop() and the destructor by the thread that made it, not
 // within a call.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <set>
 #include <string>
@@ -16,7 +18,7 @@ namespace litefs {
 
 class Events {
  public:
-  Events();
+  Events() = default;
   ~Events();
   Events(const Events&) = delete;
   Events& operator=(const Events&) = delete;
@@ -26,7 +28,7 @@ class Events {
   void on_role(std::function<void()> told);
   void on_position(std::function<void(const std::string& name)> told);
   // Whether the calling thread is the one on which calls are made.
-  bool is_calling() const { return std::this_thread::get_id() == thread_.get_id(); }
+  bool is_calling() const { return std::this_thread::get_id() == thread_id_.load(); }
 
   void role_changed();
   void position_moved(const std::string& name);
@@ -35,6 +37,7 @@ class Events {
   void stop();
 
  private:
+  void start() REQUIRES(mutex_);
   void run();
   void wait_called() REQUIRES(mutex_);
 
@@ -47,7 +50,8 @@ class Events {
   std::set<std::string> moved_ GUARDED_BY(mutex_);
   bool calling_ GUARDED_BY(mutex_) = false;
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  std::thread thread_;  // started under mutex_, and not after stopping_ is set
+  std::atomic<std::thread::id> thread_id_;
 };
 
 }  // namespace litefs

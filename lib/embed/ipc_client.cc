@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "embed/cancellation.h"
 #include "env/data_layout.h"
 #include "node/core/node_file.h"
 
@@ -28,6 +29,15 @@ bool is_any_of(const IpcMessage& message) {
 bool changes_files(const IpcMessage& message) {
   return is_any_of<ipc::WriteJournal, ipc::TruncateJournal, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal,
                    ipc::SyncWal, ipc::Unlink, ipc::BeforePlayback, ipc::BeforeCommit, ipc::DeleteDatabase>(message);
+}
+
+// Whether the owner may sleep for the request, and nothing is lost if its answer is dropped.
+bool is_wait(const IpcMessage& message) {
+  return std::holds_alternative<ipc::OpenDatabase>(message) || std::visit(
+                                                                   [](const auto& one) {
+                                                                     return requires { one.timeout_ms; };
+                                                                   },
+                                                                   message);
 }
 
 // Whether the connection that asks is closing.
@@ -112,7 +122,14 @@ Error IpcClient::silent(const LocalChannel& channel) {
 
 Result<Bytes> IpcClient::exchange(LocalChannel& channel, const IpcRequest& request) {
   TRY(channel.send(encode(request)));
-  return channel.receive(kIpcReplyBytesMax, deadline(request), kAwake);
+  const LocalChannel::Deadline until = deadline(request);
+  if (!until || !is_wait(request.message)) return channel.receive(kIpcReplyBytesMax, until, kAwake);
+  for (std::chrono::microseconds awake = kAwake;; awake = {}) {
+    const auto look = next_look(*until);
+    Result<Bytes> reply = channel.receive(kIpcReplyBytesMax, look, awake);
+    if (reply.ok() || reply.error().code() != ErrorCode::kTimedOut || look == *until || is_wait_cancelled())
+      return reply;
+  }
 }
 
 Result<Bytes> IpcClient::call(const IpcRequest& request) {
@@ -120,9 +137,12 @@ Result<Bytes> IpcClient::call(const IpcRequest& request) {
   if (!channel.ok()) return means_ended(channel.error().code()) ? ended() : channel.error();
   const Result<Bytes> reply = exchange(*channel.value(), request);
   if (!reply.ok()) {
-    MutexLock lock(mutex_);
-    std::erase(used_, channel.value().get());
-    return reply.error().code() == ErrorCode::kTimedOut ? silent(*channel.value()) : ended();
+    {
+      MutexLock lock(mutex_);
+      std::erase(used_, channel.value().get());
+    }
+    if (reply.error().code() != ErrorCode::kTimedOut) return ended();
+    return is_wait_cancelled() ? wait_cancelled() : silent(*channel.value());
   }
   silent_ = false;
   give_back(std::move(channel).value());

@@ -7,6 +7,7 @@
 #include "db/state/paths.h"
 #include "embed/local_gate.h"
 #include "node/forward/forwarding.h"
+#include "node/incidents/incident_watch.h"
 #include "node/primary/commit_gate.h"
 #include "node/status_reporter.h"
 #include "sqlite/journal.h"
@@ -276,6 +277,25 @@ Result<Bytes> answer(NodeCalls& node, const ipc::SyncBackup& message) {
 }
 Result<Bytes> answer(NodeCalls& node, const ipc::WaitReady& message) {
   TRY(node.wait_ready(std::chrono::milliseconds(std::min<uint64_t>(message.timeout_ms, UINT32_MAX))));
+  return Bytes();
+}
+Result<Bytes> answer(NodeCalls& node, const ipc::MarkCommit& /*message*/) {
+  const CommitMark mark = node.mark_commit();
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.varint(mark.terms);
+  out.u8(mark.is_primary ? 1 : 0);
+  return bytes;
+}
+Result<Bytes> answer(NodeCalls& node, const ipc::ConfirmCommit& message) {
+  TRY(check_database_name(message.database));
+  const std::chrono::milliseconds timeout(std::min<uint64_t>(message.timeout_ms, UINT32_MAX));
+  TRY(node.confirm_commit(message.database, {.terms = message.terms, .is_primary = message.is_primary}, timeout));
+  return Bytes();
+}
+Result<Bytes> answer(NodeCalls& node, const ipc::ReportBypass& message) {
+  TRY(check_database_name(message.database));
+  node.node().incidents().post_bypass(message.database);
   return Bytes();
 }
 // The server does it.

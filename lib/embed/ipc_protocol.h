@@ -89,6 +89,22 @@ struct WaitReady {
   uint64_t timeout_ms = 0;
   static auto fields(auto& self) { return std::tie(self.timeout_ms); }
 };
+// Answers CommitMark's terms as a varint, and is_primary as u8.
+struct MarkCommit {
+  static auto fields(auto&) { return std::tie(); }
+};
+struct ConfirmCommit {
+  std::string database;
+  uint64_t terms = 0;
+  bool is_primary = false;
+  uint64_t timeout_ms = 0;
+  static auto fields(auto& self) { return std::tie(self.database, self.terms, self.is_primary, self.timeout_ms); }
+};
+// A connection of the client has opened the database by another VFS.
+struct ReportBypass {
+  std::string database;
+  static auto fields(auto& self) { return std::tie(self.database); }
+};
 
 // What SQLite's connections in the client do to a database's files: FileGate's methods. An answer of u8 1 says that the
 // owner has done it.
@@ -178,12 +194,13 @@ struct BeforeCommit {
 
 }  // namespace ipc
 
-using IpcMessage = std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
-                                ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened,
-                                ipc::IndexMapped, ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal,
-                                ipc::TruncateJournal, ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase,
-                                ipc::ResizeWal, ipc::SyncWal, ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback,
-                                ipc::BeforeCommit, ipc::SyncBackup, ipc::BeginWrite, ipc::WaitReady>;
+using IpcMessage =
+    std::variant<ipc::GetState, ipc::GetStatus, ipc::GetPosition, ipc::GetPositions, ipc::WaitPosition,
+                 ipc::FollowPositions, ipc::DeleteDatabase, ipc::OpenDatabase, ipc::WalOpened, ipc::IndexMapped,
+                 ipc::IndexUnmapped, ipc::BeforeIndexUnlink, ipc::WriteJournal, ipc::TruncateJournal,
+                 ipc::BeforeCheckpoint, ipc::ResizeDatabase, ipc::SyncDatabase, ipc::ResizeWal, ipc::SyncWal,
+                 ipc::Unlink, ipc::WalUnlinked, ipc::BeforePlayback, ipc::BeforeCommit, ipc::SyncBackup,
+                 ipc::BeginWrite, ipc::WaitReady, ipc::MarkCommit, ipc::ConfirmCommit, ipc::ReportBypass>;
 
 struct IpcRequest {
   IpcMessage message;

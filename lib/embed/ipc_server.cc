@@ -2,6 +2,7 @@
 
 #include <chrono>
 
+#include "embed/cancellation.h"
 #include "embed/ipc_handlers.h"
 #include "env/held_blocks.h"
 #include "env/worker_pool.h"
@@ -20,7 +21,6 @@ Result<std::unique_ptr<IpcServer>> IpcServer::start(const std::string& socket_pa
   std::unique_ptr<LocalListener> listener = TRY(LocalListener::listen(socket_path));
   auto server = std::unique_ptr<IpcServer>(new IpcServer(std::move(listener), log));
   server->acceptor_ = std::thread([self = server.get()] { self->accept_connections(); });
-  server->teller_ = std::thread([self = server.get()] { self->tell_events(); });
   return server;
 }
 
@@ -39,8 +39,8 @@ void IpcServer::stop() {
     for (Connection& connection : connections_) connection.channel->shut();
   }
   listener_->shut();
-  acceptor_.join();
-  teller_.join();
+  if (acceptor_.joinable()) acceptor_.join();
+  if (teller_.joinable()) teller_.join();
   std::list<Connection> connections;
   {
     MutexLock lock(mutex_);
@@ -117,6 +117,12 @@ Status IpcServer::greet(Connection& connection) {
   }
   {
     MutexLock lock(mutex_);
+    if (stopping_) return {};
+    try {
+      if (!teller_.joinable()) teller_ = std::thread([this] { tell_events(); });
+    } catch (const std::system_error& error) {
+      return Error(ErrorCode::kUnavailable, error.what());
+    }
     connection.events = true;
     // The state may have changed since the client asked for it, before it could be told of changes.
     connection.pending = static_cast<uint8_t>(IpcEvent::kState);
@@ -129,6 +135,11 @@ Status IpcServer::greet(Connection& connection) {
 
 void IpcServer::answer_calls(Connection& connection, NodeCalls& node) {
   const pid_t client = connection.channel->peer_process();
+  // A client sends nothing while it waits for an answer, and hangs up if its own wait is cancelled.
+  const CancelScope until_hang_up([&connection] {
+    const Result<Bytes> more = connection.channel->receive(0, std::chrono::steady_clock::now());
+    return more.ok() || more.error().code() != ErrorCode::kTimedOut;
+  });
   for (;;) {
     Result<Bytes> message = connection.channel->receive(kIpcRequestBytesMax);
     if (!message.ok()) return;

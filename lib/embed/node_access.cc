@@ -1,15 +1,18 @@
 #include "embed/node_access.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "backup/bootstrap/bootstrap.h"
 #include "base/error_cause.h"
 #include "db/files/companion_owners.h"
 #include "db/store.h"
+#include "embed/cancellation.h"
 #include "embed/process_exit.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
 #include "node/core/node_file.h"
+#include "node/incidents/incident_watch.h"
 #include "node/status_reporter.h"
 
 namespace litefs {
@@ -20,12 +23,25 @@ namespace {
 constexpr std::chrono::milliseconds kJoinMax{5'000};
 constexpr std::chrono::milliseconds kRetryPause{20};
 constexpr std::chrono::milliseconds kFailurePause{500};
+constexpr std::chrono::milliseconds kReplicasLookEvery{5};
 
 using SteadyClock = std::chrono::steady_clock;
 using PositionList = std::vector<std::pair<std::string, Position>>;
 
 std::chrono::milliseconds time_left(SteadyClock::time_point until) {
   return std::max(std::chrono::ceil<std::chrono::milliseconds>(until - SteadyClock::now()), {});
+}
+
+// Empty: no connected replica lacks a transaction.
+std::string lack_of_replicas(const NodeStatus& status) {
+  for (const PeerStatus& peer : status.peers) {
+    for (const PeerDatabaseStatus& database : peer.databases) {
+      if (database.behind_txids == 0) continue;
+      return "the replica " + peer.hostname + " lacks " + std::to_string(database.behind_txids) + " transactions of '" +
+             database.name + "'";
+    }
+  }
+  return "";
 }
 
 // Of all databases.
@@ -60,6 +76,8 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const OpenOptions& given, N
       options.backup, [self = access.get()](const std::string& name, std::chrono::milliseconds timeout, const auto&) {
         return self->sync_backup(name, timeout);
       });
+  if (!given.witness_program.empty() && WitnessLink::is_of_use(options))
+    access->witness_ = TRY(WitnessLink::spawn(given.witness_program, given.configuration, given.log));
   TRY(access->join());
   if (!access->own_node()) access->thread_ = std::thread([self = access.get()] { self->run(); });
   if (mode == Mode::kOwnerOrClient) flush_at_exit(*access);
@@ -96,6 +114,7 @@ Status NodeAccess::join() {
         break;
       default: break;
     }
+    if (is_wait_cancelled()) return wait_cancelled();
     std::this_thread::sleep_for(kRetryPause);
   }
 }
@@ -113,6 +132,19 @@ void NodeAccess::end() {
   // From here on this process's clients wait for the next owner.
   if (std::shared_ptr<IpcServer> server = this->server()) server->stop();
   if (owner.node) owner.node->stop();
+}
+
+Status NodeAccess::stop(std::chrono::milliseconds timeout) {
+  const bool is_primary = own_node() && role() == NodeRole::kPrimary;
+  const Status replicated = is_primary ? wait_for_replicas(SteadyClock::now() + timeout) : Status();
+  end();
+  const std::shared_ptr<EmbeddedNode> own = own_node();
+  std::string lacks = replicated.ok() ? "" : replicated.error().message();
+  if (own && !own->backup_outcome().ok()) {
+    lacks += (lacks.empty() ? "" : "; ") +
+             own->backup_outcome().error().with_context("the backup may lack the last commits").message();
+  }
+  return lacks.empty() ? Status() : Error(ErrorCode::kUnavailable, lacks);
 }
 
 NodeAccess::~NodeAccess() {
@@ -133,6 +165,8 @@ Status NodeAccess::become_owner() {
     return Error(ErrorCode::kBusy, "no application runs the node of " + options_.data_dir);
   std::shared_ptr<IpcServer> server;
   EmbeddedNode::StartContext context{files_, metrics_, [this](const ImportJob& job) { return importer_.run(job); }};
+  context.witness = witness_.get();
+  context.has_log = has_log_;
   context.taken = [&]() -> Result<EmbeddedNode::OtherProcesses> {
     // An owner that ends in order removes its socket, and a mount removes that of a previous owner. So a socket that is
     // there was left by an owner that was killed.
@@ -239,7 +273,11 @@ void NodeAccess::tell_positions() {
 template <class Work>
 auto NodeAccess::with_owner(const Work& work) -> decltype(work(NodeOwner())) {
   for (;;) {
-    const NodeOwner owner = TRY(owner_.wait(SteadyClock::now() + kOwnerMax));
+    const auto until = SteadyClock::now() + kOwnerMax;
+    Result<NodeOwner> found = owner_.wait(next_look(until));
+    while (!found.ok() && !owner_.is_closed() && SteadyClock::now() < until && !is_wait_cancelled())
+      found = owner_.wait(next_look(until));
+    const NodeOwner owner = TRY(std::move(found));
     auto answer = work(owner);
     if (answer.ok() || answer.error().code() != ErrorCode::kCancelled) return answer;
     owner_.ended(owner.generation);
@@ -338,6 +376,71 @@ Status NodeAccess::sync_backup(const std::string& name, std::chrono::millisecond
                ? Error(ErrorCode::kUnsupported, "the process that runs the node is of a release without backups")
                : answer.error();
   });
+}
+
+// A guest's responses are for the proxy of `litefs serve` to hold.
+bool NodeAccess::confirms_commits(const std::string& name) const {
+  if (!options_.durability.at_response || is_guest_) return false;
+  const Durability& wanted = options_.durability.wanted_of(name);
+  return wanted.waits() || wanted.in_backup;
+}
+
+Result<CommitMark> NodeAccess::mark_commit() {
+  return with_owner([](const NodeOwner& owner) -> Result<CommitMark> {
+    CommitMark mark;
+    if (owner.node) {
+      mark = owner.node->mark_commit();
+    } else {
+      const Bytes answer = TRY(owner.client->call({ipc::MarkCommit()}));
+      ByteReader in(answer, "a commit's mark");
+      mark.terms = TRY(in.varint());
+      mark.is_primary = TRY(in.u8()) != 0;
+    }
+    mark.owner_generation = owner.generation;
+    return mark;
+  });
+}
+
+Status NodeAccess::confirm_commit(const std::string& name, const Result<CommitMark>& mark) {
+  const int64_t timeout_ms = options_.durability.wanted_of(name).timeout_ms;
+  const auto confirm = [&](const NodeOwner& owner) -> Status {
+    const CommitMark& before = mark.value();
+    // The next owner cannot tell whether another node has led in between, and dropped the commit.
+    if (owner.generation != before.owner_generation)
+      return Error(ErrorCode::kUnavailable, "the process that ran the node has ended");
+    if (owner.node) return owner.node->confirm_commit(name, before, std::chrono::milliseconds(timeout_ms));
+    TRY(owner.client->call(
+        {ipc::ConfirmCommit{name, before.terms, before.is_primary, static_cast<uint64_t>(timeout_ms)}}));
+    return {};
+  };
+  const Status confirmed = mark.ok() ? confirm(owner_.get()) : mark.error();
+  if (confirmed.ok()) return {};
+  return Error(ErrorCode::kOutcomeUnknown,
+               "the commit has happened here, but may not last, as it has not reached its durability level: " +
+                   confirmed.error().message());
+}
+
+Status NodeAccess::wait_for_replicas(SteadyClock::time_point until) {
+  for (const DatabaseStatus& database : TRY(status()).databases)
+    static_cast<void>(position(database.name, true).ok());  // the backup tells of what cannot be captured
+  for (;; std::this_thread::sleep_for(kReplicasLookEvery)) {
+    const NodeStatus now = TRY(status());
+    const std::shared_ptr<EmbeddedNode> own = own_node();
+    if (now.peers.empty() && own && !own->node().node_file().replicas().empty())
+      return Error(ErrorCode::kUnavailable, "the replicas may lack the last commits, as none is connected");
+    const std::string lack = lack_of_replicas(now);
+    if (lack.empty()) return {};
+    if (SteadyClock::now() >= until || is_wait_cancelled()) return Error(ErrorCode::kTimedOut, lack);
+  }
+}
+
+void NodeAccess::report_bypass(const std::string& name) {
+  log_.warning("a database is opened without the node's VFS, so its commits may never be replicated")
+      .kv("database", name)
+      .kv("vfs", vfs_name_);
+  const NodeOwner owner = owner_.get();
+  if (owner.node) owner.node->node().incidents().post_bypass(name);
+  if (owner.client) static_cast<void>(owner.client->call({ipc::ReportBypass{name}}).ok());  // the log has it
 }
 
 void NodeAccess::follow_positions() {

@@ -34,6 +34,7 @@
 #include "embed/node_listener.h"
 #include "env/beneath.h"
 #include "services/past_states.h"
+#include "services/witness_link.h"
 #include "sqlite/deferred_close.h"
 
 namespace litefs {
@@ -50,6 +51,8 @@ class NodeAccess final : private NodeListener {
   // For a process that ends while its threads still use databases. Stops this process's node in order, and frees
   // nothing. The next owner captures what is committed from then on.
   void end();
+  // As litefs_stop(). Only the destructor may follow.
+  Status stop(std::chrono::milliseconds timeout);
 
   DeferredCloseFileSystem& files() { return files_; }
   const Options& options() const { return options_; }
@@ -73,6 +76,16 @@ class NodeAccess final : private NodeListener {
   Status wait_ready(std::chrono::milliseconds timeout);
   Status delete_database(const std::string& name);
   Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
+  // Whether a commit is to wait for confirm_commit(), unless its connection has a durability of its own.
+  bool confirms_commits(const std::string& name) const;
+  Result<CommitMark> mark_commit();
+  // kOutcomeUnknown, whatever the reason is.
+  Status confirm_commit(const std::string& name, const Result<CommitMark>& mark);
+  // Waits until the connected replicas have what is committed. An error: they have not, or none of the node's replicas
+  // is connected.
+  Status wait_for_replicas(std::chrono::steady_clock::time_point until);
+  // A connection of this process has opened the database by another VFS.
+  void report_bypass(const std::string& name);
   // From here on the listener is told of positions. An owner's listener always is.
   void follow_positions();
 
@@ -85,7 +98,12 @@ class NodeAccess final : private NodeListener {
 
  private:
   NodeAccess(const OpenOptions& given, NodeListener& listener, Mode mode)
-      : options_(given.options), log_(given.log), vfs_name_(given.vfs_name), listener_(listener), mode_(mode) {}
+      : options_(given.options),
+        log_(given.log),
+        has_log_(given.has_log),
+        vfs_name_(given.vfs_name),
+        listener_(listener),
+        mode_(mode) {}
   Status become_owner();
   Status become_client();
   Status join();
@@ -103,6 +121,7 @@ class NodeAccess final : private NodeListener {
 
   Options options_;
   const Log log_;
+  const bool has_log_;
   const std::string vfs_name_;
   NodeListener& listener_;
   const Mode mode_;
@@ -113,6 +132,7 @@ class NodeAccess final : private NodeListener {
   const std::unique_ptr<FileSystem> real_files_ = posix_file_system(&metrics_.fsync, databases_);
   DeferredCloseFileSystem files_{*real_files_};
   std::unique_ptr<DirectoryUse> directory_;
+  std::unique_ptr<WitnessLink> witness_;  // null: there is none
   CurrentOwner owner_;
   const std::unique_ptr<Clock> clock_ = system_clock();
   const std::unique_ptr<Random> random_ = system_random();

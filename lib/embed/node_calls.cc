@@ -3,8 +3,11 @@
 #include <algorithm>
 
 #include "db/state/history.h"
+#include "embed/cancellation.h"
+#include "env/quiet_signals.h"
 #include "node/core/backup_control.h"
 #include "node/forward/forwarding.h"
+#include "node/output_gate.h"
 #include "node/status/node_role.h"
 
 namespace litefs {
@@ -34,11 +37,13 @@ Result<uint64_t> NodeCalls::changes() {
 }
 
 bool NodeCalls::wait_change(uint64_t seen, std::chrono::steady_clock::time_point until) {
-  MutexLock lock(mutex_);
-  while (changes_ == seen) {
-    if (!changed_.wait_until(mutex_, until)) return changes_ != seen;
+  while (!is_wait_cancelled()) {
+    const auto look = next_look(until);
+    MutexLock lock(mutex_);
+    while (changes_ == seen && changed_.wait_until(mutex_, look)) continue;
+    if (changes_ != seen || look == until) return changes_ != seen;
   }
-  return true;
+  return false;
 }
 
 void NodeCalls::note_change() {
@@ -146,8 +151,31 @@ Status NodeCalls::sync_backup(const std::string& name, std::chrono::milliseconds
   if (!backup) return Error(ErrorCode::kUnsupported, "this node has no backup: backup.url is not set");
   if (!name.empty()) TRY(check_database_name(name));
   if (!node_->is_primary()) return node_->read_only();
-  return backup->sync(
-      {.name = name, .timeout_ms = timeout.count(), .is_cancelled = [this] { return !changes().ok(); }});
+  const auto is_cancelled = [this] { return !changes().ok() || is_wait_cancelled(); };
+  const Status synced = backup->sync({.name = name, .timeout_ms = timeout.count(), .is_cancelled = is_cancelled});
+  return !synced.ok() && is_wait_cancelled() ? wait_cancelled() : synced;
+}
+
+CommitMark NodeCalls::mark_commit() {
+  const OutputGate::Stamp stamp = node_->outputs().stamp();
+  return {.terms = stamp.terms, .is_primary = stamp.is_primary};
+}
+
+Status NodeCalls::confirm_commit(const std::string& name, const CommitMark& mark, std::chrono::milliseconds timeout) {
+  // The capture and the copies have the timeout each.
+  const auto until = std::chrono::steady_clock::now() + 2 * timeout + kReadableMax;
+  const CommitMark now = mark_commit();
+  if (mark.terms > now.terms) return Error(ErrorCode::kInvalid, "the commit's mark is not of this node");
+  // The primary confirms a forwarded commit before it answers.
+  if (!mark.is_primary && !now.is_primary && mark.terms == now.terms) return {};
+  const auto confirmed = std::make_shared<std::promise<Status>>();
+  {
+    const QuietSignals quiet;  // the first wait starts threads
+    node_->outputs().wait({.terms = mark.terms, .is_primary = mark.is_primary},
+                          [confirmed](const Status& outcome) { confirmed->set_value(outcome); },
+                          {.name = name, .timeout_ms = timeout.count()});
+  }
+  return await_outcome(confirmed->get_future(), until);
 }
 
 }  // namespace litefs

@@ -1,7 +1,7 @@
 // What applications may ask of a node, whether it runs in one of them or is `litefs serve`.
 //
 // Threads that wait for a database or a position sleep here: those of this process, and those that answer other
-// processes (ipc_server.h). Thread rule: any thread.
+// processes (ipc_server.h). Their waits can be cancelled (cancellation.h). Thread rule: any thread.
 #pragma once
 
 #include <chrono>
@@ -13,6 +13,13 @@
 namespace litefs {
 
 class EmbeddedNode;
+
+// The node's role just before a commit (OutputGate::Stamp).
+struct CommitMark {
+  uint64_t terms = 0;
+  bool is_primary = false;
+  uint64_t owner_generation = 0;  // NodeOwner's; the node itself does not look at it
+};
 
 class NodeCalls {
  public:
@@ -42,6 +49,10 @@ class NodeCalls {
   Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
   // As BackupControl::sync(); an empty name means all databases. kUnsupported: no backup is configured.
   Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
+  CommitMark mark_commit();
+  // Waits until what the database has committed since the mark has reached its durability level, as a response of the
+  // proxy would (node/output_gate.h). After an error the commit may last or not.
+  Status confirm_commit(const std::string& name, const CommitMark& mark, std::chrono::milliseconds timeout);
 
  protected:
   static Error no_database(const std::string& name);

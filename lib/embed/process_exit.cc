@@ -1,6 +1,5 @@
 #include "embed/process_exit.h"
 
-#include <algorithm>
 #include <cstdlib>
 #include <future>
 #include <set>
@@ -19,7 +18,6 @@ using ExitDeadline = std::chrono::steady_clock::time_point;
 
 constexpr std::chrono::seconds kExitWaitMax{10};
 constexpr std::chrono::seconds kReplicasWaitMax{2};
-constexpr std::chrono::milliseconds kReplicasLookEvery{5};
 
 struct OpenNodes {
   const int process = process_id();
@@ -29,22 +27,12 @@ struct OpenNodes {
 
 OpenNodes& open_nodes() { return per_process<OpenNodes>(); }
 
-bool is_any_replica_behind(const NodeStatus& status) {
-  return std::ranges::any_of(status.peers, [](const PeerStatus& peer) {
-    return std::ranges::any_of(peer.databases, [](const auto& database) { return database.behind_txids != 0; });
-  });
-}
-
 Status send_last_commits(NodeAccess& access, ExitDeadline until) {
-  const ExitDeadline replicas_until = std::min(until, std::chrono::steady_clock::now() + kReplicasWaitMax);
-  for (const DatabaseStatus& database : TRY(access.status()).databases)
-    static_cast<void>(access.position(database.name, true).ok());  // the backup's sync tells of a failure
+  // Replicas that are away catch up when the program runs again.
+  static_cast<void>(access.wait_for_replicas(std::chrono::steady_clock::now() + kReplicasWaitMax).ok());
   const auto left = std::chrono::floor<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
   // Its error has to reach the log before the process ends.
-  Status uploaded = access.options().backup.is_on() ? access.sync_backup("", left * 9 / 10) : Status();
-  while (is_any_replica_behind(TRY(access.status())) && std::chrono::steady_clock::now() < replicas_until)
-    std::this_thread::sleep_for(kReplicasLookEvery);
-  return uploaded;
+  return access.options().backup.is_on() ? access.sync_backup("", left * 9 / 10) : Status();
 }
 
 void flush_open_nodes() {

@@ -22,6 +22,7 @@ env_sources = files(
   'quiet_signals.cc',
   'sockets_directory.cc',
   'sole_opener.cc',
+  'witness_channel.cc',
   'worker_pool.cc',
   'write_watch.cc',
 )

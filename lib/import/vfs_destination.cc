@@ -10,7 +10,11 @@ class VfsDestination final : public ImportDestination {
   std::string path() const override { return access_.root() + "/" + name_; }
 
   Result<std::unique_ptr<SqliteConnection>> connect() override {
-    return SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, access_.vfs_name().c_str());
+    std::unique_ptr<SqliteConnection> connection =
+        TRY(SqliteConnection::open(path(), SqliteConnection::Mode::kCreate, access_.vfs_name().c_str()));
+    // As on a mount. The upload of a whole database may take far longer than a commit's timeout.
+    if (access_.confirms_commits(name_)) TRY(connection->exec("PRAGMA litefs_durability=async"));
+    return connection;
   }
 
   Result<std::string> position() override { return position_text(TRY(access_.position(name_, true))); }

@@ -161,9 +161,9 @@ void OutputGate::wait(Stamp since, Done done, Scope scope) {
     if (!is_stopping_) {
       ++unanswered_;
       waits_.push_back({since, std::move(done), std::move(scope)});
-      if (waits_.size() > 1) return;
       rounds_.grow_to(1);
       if (durability_.has_backup_level()) uploads_.grow_to(1);
+      if (waits_.size() > 1) return;
       return rounds_.post([this] { run_round(); });
     }
   }

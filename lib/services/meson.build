@@ -1,6 +1,6 @@
 rooms += {'services': {
-  'sources': files('node_services.cc', 'past_states.cc'),
-  'uses': ['backup_bootstrap', 'changes', 'proxy', 'web'],
+  'sources': files('node_services.cc', 'past_states.cc', 'witness_link.cc'),
+  'uses': ['backup_bootstrap', 'changes', 'web'],
   'is_cold': true,
   'precompiled': 'roles',
 }}

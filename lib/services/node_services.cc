@@ -21,8 +21,8 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                  "files.dir needs 'litefs serve' or 'litefs mount'; a node inside an application copies no files");
   }
   std::unique_ptr<NodeServices> services(new NodeServices());
-  services->log_thread_ = std::make_shared<LogThread>(environment.runtime, environment.log);
-  const Log log(services->log_thread_, LogLevel::kDebug);
+  if (settings.has_log) services->log_thread_ = std::make_shared<LogThread>(environment.runtime, environment.log);
+  const Log log = settings.has_log ? Log(services->log_thread_, LogLevel::kDebug) : environment.log;
   services->security_ =
       TRY(Security::create(environment.files, environment.clock, log, given.security, place_of(given)));
   services->runtime_ = secure_runtime(environment.runtime, *services->security_);
@@ -52,7 +52,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   }
   if (options.backup.is_on()) services->backup_ = TRY(BackupService::create(secured, options, services->bucket_.get()));
   secured.backup = services->backup_.get();
-  const bool has_proxy = settings.runs_proxy && options.proxy.is_wanted();
+  const bool has_proxy = settings.make_proxy && options.proxy.is_wanted();
   if (has_proxy) services->proxied_writes_ = std::make_unique<RequestGate>(environment.runtime);
   secured.proxied_writes = services->proxied_writes_.get();
   if (options.changes.is_on())
@@ -64,7 +64,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer, settings.run_command));
   if (has_proxy) settings.before_proxy();
-  if (has_proxy) services->proxy_ = TRY(Proxy::create(services->node()));
+  if (has_proxy) services->proxy_ = TRY(settings.make_proxy(services->node()));
   return services;
 }
 

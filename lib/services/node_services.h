@@ -38,8 +38,8 @@ class NodeServices {
   struct Settings {
     Importer importer;            // for POST /import
     CommandRunner run_command{};  // for the routes of web/kept_api.h
-    // False: the keys below `proxy` have no effect. An application may share its configuration file with a daemon.
-    bool runs_proxy = false;
+    // Proxy::create, which is no part of the library. Null: the keys below `proxy` have no effect.
+    Result<std::unique_ptr<Proxy>> (*make_proxy)(Node& node) = nullptr;
     // How long a predecessor that was killed may keep the data directory and the port.
     std::chrono::milliseconds predecessor_max{0};
     // Asked while create() restores a backup or waits for its store, on the caller's thread. True: it ends, kCancelled.
@@ -47,6 +47,7 @@ class NodeServices {
     std::function<void()> before_proxy = [] {};  // which takes its port at once
     bool is_beside_application = false;          // these two as in BootstrapSettings
     Epoch displaced_from{};
+    bool has_log = true;  // else its lines go nowhere, and need no thread
   };
   static Result<std::unique_ptr<NodeServices>> create(const NodeEnvironment& environment, const Options& given,
                                                       const Settings& settings);

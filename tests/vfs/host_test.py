@@ -1,24 +1,29 @@
 """A linked node is a good guest of its program. LITEFS_LIBRARY names the shared library."""
 
 import os
+import re
 import resource
 import secrets
+import signal
 import subprocess
 from pathlib import Path
 
 from support.backed_up import BackupCase
 from support.case import main
-from support.node import CREATE, TOP, until
+from support.cluster import primary_of, start_all
+from support.node import CREATE, LITEFS, TOP, WAL, insert, until
 from support.sandbox import command
 
 LIBRARY = Path(os.environ.get("LITEFS_LIBRARY", TOP / "build/liblitefs.so")).absolute()
 PRELUDE = """
 #include <litefs/litefs.h>
 #include <pthread.h>
+#include <signal.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 static litefs_node *node;
 static sqlite3 *db;
@@ -188,10 +193,210 @@ class Host(BackupCase):
               must(litefs_wait_ready(node, 50) != LITEFS_TIMED_OUT);
               puts(litefs_message(node));
               wait(0);
-            }""", "-include", "sys/wait.h")
+            }""")
         voter = self.cluster(3, lease="raft", start=False)[0]
         self.assertEqual(self.run_on(voter).stdout,
                          "this node is not ready: it waits for a primary to be elected\n" * 2)
+
+    def test_commits_wait_for_the_backup(self):
+        self.program("""
+            static void write_rows(const char *name, const char *pragmas) {
+              must(sqlite3_open(name, &db));
+              sqlite3_busy_timeout(db, 600000);
+              must(run(pragmas) || run("CREATE TABLE t(x); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)"));
+            }
+            int main(int count, char **words) {
+              int status;
+              must(open_node(words[1]) || sqlite3_litefs_register(node, 1));
+              if (fork() == 0) {
+                must(open_node(words[1]) || sqlite3_litefs_register(node, 1));
+                write_rows("client.db", "PRAGMA journal_mode=wal");
+                _exit(0);
+              }
+              must(wait(&status) < 0 || status);
+              write_rows("delete.db", "");
+              must(run("ATTACH 'other.db' AS other; CREATE TABLE other.u(x)"));
+              must(run("BEGIN; INSERT INTO t VALUES (3); INSERT INTO u VALUES (3); COMMIT") != SQLITE_IOERR);
+              write_rows("alone.db", "PRAGMA locking_mode=exclusive; PRAGMA journal_mode=wal");
+              write_rows("wal.db", "PRAGMA journal_mode=wal; PRAGMA synchronous=off");
+              raise(SIGKILL);
+            }""")
+        node = self.backed_up_node(interval="1h")
+        node.configure(durability={"level": "backup", "timeout": "10m"})
+        done = self.run_on(node)
+        self.assertEqual(done.returncode, -signal.SIGKILL, done.stdout)
+        for name in ("client.db", "delete.db", "alone.db", "wal.db"):
+            self.assertEqual(self.rows_in(self.restore(name)), [1, 2], name)
+
+    def test_a_commit_that_no_replica_confirms_says_so(self):
+        self.program("""
+            static volatile int has_ended;
+            static void *interrupt(void *unused) {
+              sqlite3 *reader;
+              must(sqlite3_open("app.db", &reader));
+              while (sqlite3_exec(reader, "SELECT * FROM seen", 0, 0, 0)) usleep(1000);
+              while (!has_ended) sqlite3_interrupt(db), usleep(1000);
+              return 0;
+            }
+            int main(int count, char **words) {
+              pthread_t thread;
+              begin(words[1]);
+              must(sqlite3_litefs_functions(db));
+              sqlite3_extended_result_codes(db, 1);
+              must(run("PRAGMA litefs_durability=async; PRAGMA journal_mode=wal; PRAGMA litefs_durability=default"));
+              if (count > 2) pthread_create(&thread, 0, interrupt, 0);
+              must(run(count > 2 ? "CREATE TABLE seen(x)" : "CREATE TABLE t(x)") != SQLITE_IOERR_FSYNC);
+              has_ended = 1;
+              if (count > 2) pthread_join(thread, 0);
+              must(sqlite3_exec(db, "SELECT litefs_message(); SELECT count(*) FROM t", print_row, 0, 0));
+            }""")
+        node = self.node(durability={"replicas": 1, "at": "response", "timeout": "50ms"})
+        self.assertRegex(self.run_on(node).stdout, r"^app.db: the commit has happened here, but may not last.*\n0\n$")
+        node.configure(durability={"replicas": 1, "at": "response", "timeout": "1h"})
+        node.write_config()
+        self.assertIn("the wait was cancelled", self.output(node.config_file, "interrupted"))
+
+    def test_another_thread_cancels_each_wait(self):
+        self.program("""
+            static void *request(void *cancel) { return usleep(30000), litefs_cancel_request(cancel), cancel; }
+            int main(int count, char **words) {
+              litefs_position far = {0, 99, 0};
+              int status = 0;
+              must(open_node(words[1]));
+              if (fork() == 0) must(open_node(words[1]));
+              must(sqlite3_litefs_register(node, 0) || sqlite3_open(":memory:", &db) || sqlite3_litefs_functions(db));
+              for (int i = 0; i < 3; ++i) {
+                pthread_t thread;
+                litefs_cancel *cancel = litefs_cancel_create();
+                must(litefs_cancel_use(cancel) != 0 || pthread_create(&thread, 0, request, cancel));
+                if (i == 0) must(litefs_wait_ready(node, 3600000) != LITEFS_CANCELLED);
+                if (i == 1) must(litefs_wait_position(node, "app.db", &far, 3600000) != LITEFS_CANCELLED);
+                if (i == 2) must(run("SELECT litefs_wait(99, 3600000, 'app.db')") != SQLITE_INTERRUPT);
+                pthread_join(thread, 0);
+                litefs_cancel_free(cancel);
+                must(litefs_wait_position(node, "app.db", &far, 1) != LITEFS_TIMED_OUT);
+              }
+              wait(&status);
+              return status != 0;
+            }""")
+        done = self.run_on(self.cluster(3, lease="raft", start=False)[0])
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+
+    def test_a_stop_tells_what_the_backup_lacks(self):
+        self.program("""
+            int main(int count, char **words) {
+              begin(words[1]);
+              must(run("CREATE TABLE IF NOT EXISTS t(x)") || litefs_backup_sync(node, 0, 600000));
+              if (count > 2) {
+                litefs_cancel *cancel = litefs_cancel_create();
+                must(system(words[2]) || run("INSERT INTO t VALUES (1)"));
+                litefs_cancel_request(cancel), litefs_cancel_use(cancel);
+                must(litefs_backup_sync(node, 0, 3600000) != LITEFS_CANCELLED);
+                litefs_cancel_free(cancel);
+              }
+              must(litefs_stop(node, 0) != LITEFS_BUSY || sqlite3_close(db));
+              printf("%d ", litefs_stop(node, 600000));
+              puts(litefs_message(node));
+              return litefs_wait_ready(node, 0) != LITEFS_INVALID || litefs_close(node);
+            }""")
+        node = self.node(backup={"url": f"file://{self.top}/store", "interval": "1h", "stop-timeout": "1s"})
+        self.assertRegex(self.run_on(node).stdout, "^0 ")
+        self.assertRegex(self.output(node.config_file, "mv store away && touch store"), "^10 the backup may lack")
+
+    def test_a_stop_tells_of_replicas_that_are_away(self):
+        self.program("""
+            static int count_row(void *rows, const litefs_replica *replica) { return ++*(int *)rows; }
+            static void await_replica(int is_there) {
+              for (int rows = !is_there; rows != is_there; usleep(1000))
+                rows = 0, must(litefs_list_replicas(node, count_row, &rows));
+            }
+            int main(int count, char **words) {
+              must(open_node(words[1]));
+              litefs_node *primary = node;
+              must(open_node(words[2]));
+              litefs_node *replica = node;
+              must(litefs_wait_ready(replica, 600000));
+              node = primary;
+              await_replica(1);
+              while (system(words[3])) usleep(1000);
+              must(litefs_close(replica));
+              await_replica(0);
+              printf("%d ", litefs_stop(node, 600000));
+              puts(litefs_message(node));
+            }""")
+        primary, replica = self.cluster(2, start=False)
+        primary.write_config(), replica.write_config()
+        is_noted = f"grep -q ^replica {primary.data}/node"
+        self.assertRegex(self.output(primary.config_file, replica.config_file, is_noted), "^10 the replicas may lack")
+
+    def test_a_witness_gives_the_lease_of_a_killed_program_up(self):
+        self.program("""
+            int main(int count, char **words) {
+              litefs_options options = none;
+              options.config_path = words[1];
+              options.witness_program = words[2];
+              must(open_with(options, (litefs_setting[]){{"lease.raft.election-timeout", "2s"}, {0}}));
+              for (int role = 0; role != LITEFS_ROLE_PRIMARY; usleep(10000))
+                litefs_promote(node), litefs_role(node, &role);
+              raise(SIGKILL);
+            }""")
+        first, *others = self.cluster(3, lease="raft", start=False)
+        first.write_config()
+        for program, part in ("/nowhere/litefs", "No such file"), ("true", "does not answer as one"):
+            done = subprocess.run([self.top / "app", first.config_file, program], stdout=subprocess.PIPE, text=True)
+            self.assertIn(part, done.stdout)
+        start_all(others)
+        # Its output ends with the witness.
+        done = subprocess.run([self.top / "app", first.config_file, LITEFS], capture_output=True, text=True)
+        self.assertIn("its witness gives the lease up", done.stderr)
+        self.assertNotIn("left to run out", done.stderr)
+        primary_of(others)
+
+    def test_no_failed_call_ends_the_program(self):
+        self.program("""
+            int main(int count, char **words) {
+              only_call = count > 3 ? words[3] : 0;
+              calls_left = atoi(words[2]);
+              if (open_node(words[1]) == LITEFS_OK && only_call) litefs_backup_sync(node, 0, 200);
+              must(litefs_close(node));
+              puts(failed_call ? failed_call : "none");
+            }""", "-include", Path(__file__).with_name("failing_calls.h"))
+
+        def fail_each(node, *only):
+            node.write_config()
+            failed = []
+            while "none" not in failed:
+                failed.append(self.output(node.config_file, str(len(failed) + 1), *only).strip())
+            return set(failed)
+
+        node = self.node().start()
+        node.write("app.db", WAL, CREATE, insert(1))
+        node.stop()
+        self.assertLessEqual({"pthread_create", "eventfd", "socket", "fsync"}, fail_each(node))
+        self.assertIn("pthread_create", fail_each(self.back_up(node), "pthread_create"))
+        self.assertIn("pthread_create", fail_each(self.cluster(1, lease="raft", start=False)[0], "pthread_create"))
+        node.start().until_rows([1])
+
+    def test_a_database_that_is_opened_past_the_vfs_is_a_problem(self):
+        self.program("""
+            int main(int count, char **words) {
+              litefs_options options = none;
+              options.config_path = words[1];
+              options.log = print_log;
+              options.log_level = LITEFS_LOG_WARNING;
+              setvbuf(stdout, 0, _IOLBF, 0);
+              must(litefs_open(&options, &node) || sqlite3_litefs_register(node, 0) || chdir(words[2]));
+              must(sqlite3_open_v2("app.db", &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, "litefs"));
+              must(run("CREATE TABLE t(x)") || sqlite3_open_v2("app.db", &db, SQLITE_OPEN_READONLY, 0));
+              must(sqlite3_open("../elsewhere.db", &db));
+              must(sqlite3_open("past.db", &db) || sqlite3_open("past.db", &db));
+              system(words[3]);
+            }""")
+        node = self.node()
+        node.write_config()
+        said = self.output(node.config_file, node.mount, f"{LITEFS} status -config {node.config_file}")
+        self.assertEqual(re.findall(r"without the node's VFS.* database=(\S+)", said), ["past.db"])
+        self.assertRegex(said, r"past.db was opened without\s+the\s+node's\s+VFS")
 
     def test_an_exit_without_a_close_uploads_and_later_handlers_still_write(self):
         self.program(f"""

@@ -427,8 +427,13 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       return ended;
     };
     Status of_worker;
-    std::unique_ptr<Thread> worker = env_.runtime.start_thread(
-        "backup-work", [&] { of_worker = until_ended(SnapshotWorker(parts, setup_.schedule).run()); });
+    std::unique_ptr<Thread> worker;
+    try {
+      worker = env_.runtime.start_thread(
+          "backup-work", [&] { of_worker = until_ended(SnapshotWorker(parts, setup_.schedule).run()); });
+    } catch (const std::system_error& error) {
+      return Error(ErrorCode::kUnavailable, std::string("the backup cannot start a thread: ") + error.what());
+    }
     Status of_packs = until_ended(PackUploader(parts, setup_.options.interval_ms).run());
     worker.reset();
     return of_packs.ok() || of_packs.error().code() == ErrorCode::kCancelled ? of_worker : of_packs;

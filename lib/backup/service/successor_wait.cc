@@ -62,7 +62,7 @@ Status look_until_decided(const BackupEnvironment& environment, ObjectStore& sto
 }  // namespace
 
 Status wait_for_successor(const BackupEnvironment& environment, ObjectStore& store,
-                          const std::vector<std::string>& keys, const SuccessorWait& wait) {
+                          const std::vector<std::string>& keys, const SuccessorWait& wait) try {
   Status verdict = Error(ErrorCode::kTimedOut, store.url() + " does not answer in time");
   Mutex mutex;
   CondVar ended;
@@ -82,6 +82,8 @@ Status wait_for_successor(const BackupEnvironment& environment, ObjectStore& sto
   store.cancel();
   reader.reset();
   return verdict;
+} catch (const std::system_error& error) {
+  return Error(ErrorCode::kUnavailable, "no thread can be started to read " + store.url() + ": " + error.what());
 }
 
 }  // namespace litefs

@@ -278,7 +278,11 @@ Result<std::unique_ptr<HttpClient>> curl_http_client(EventLoop& loop, const Http
   TRY(curl().loaded());
   CURLM* multi = curl().multi_init();
   if (!multi) return Error(ErrorCode::kUnavailable, "libcurl cannot be started");
-  return std::unique_ptr<HttpClient>(std::make_unique<CurlClient>(loop, multi, tls));
+  try {
+    return std::unique_ptr<HttpClient>(std::make_unique<CurlClient>(loop, multi, tls));
+  } catch (const std::system_error& error) {
+    return Error(ErrorCode::kUnavailable, std::string("no thread can be started for HTTP requests: ") + error.what());
+  }
 }
 
 }  // namespace litefs

@@ -29,7 +29,8 @@ class LocalChannel {
 
   // kUnavailable: the other side has gone, or shut() was called; kTimedOut: it takes nothing.
   Status send(ByteView message);
-  // kUnavailable likewise; kCorrupt: longer than `bytes_max`; kTimedOut: after an error the channel is of no more use.
+  // kUnavailable likewise; kCorrupt: longer than `bytes_max`; after either the channel is of no more use.
+  // kTimedOut: the next call goes on with the same message.
   using Deadline = std::optional<std::chrono::steady_clock::time_point>;
   // `awake`: for so long it does not sleep. To be woken takes 50 µs on some virtual machines.
   Result<Bytes> receive(size_t bytes_max, Deadline until = std::nullopt,

@@ -100,7 +100,7 @@ LITEFS_API const char *litefs_version(void);
 #define LITEFS_UNAVAILABLE 10 /**< a peer, a service or a feature of the kernel is missing */
 #define LITEFS_DIVERGED 11    /**< two histories disagree */
 #define LITEFS_TIMED_OUT 12   /**< the deadline has passed */
-#define LITEFS_CANCELLED 13   /**< the node is being closed */
+#define LITEFS_CANCELLED 13   /**< the wait was cancelled (litefs_cancel), or the node is being closed */
 #define LITEFS_NO_MEMORY 14   /**< no memory */
 #define LITEFS_FORKED 15      /**< the process is a fork of the one that opened the node */
 #define LITEFS_INTERNAL 16    /**< a fault of the library */
@@ -190,11 +190,16 @@ typedef struct litefs_options {
   /** The name under which sqlite3_litefs_register registers the node's VFS: up to 64 letters, digits, dots, dashes and
    * underscores. Default "litefs". */
   const char *vfs_name;
+  /** The program `litefs`, of the library's release: its path, or its name in PATH. With an elected lease litefs_open
+   * starts it as a child, which sleeps until this process dies, and then gives the lease up. So another node leads at
+   * once, and not when the lease has run out. litefs_close ends the child. Default: the environment variable
+   * LITEFS_WITNESS. Without that, or with "", there is no witness. */
+  const char *witness_program;
 } litefs_options;
 
 /** @brief The value to begin with. */
 #define LITEFS_OPTIONS_INIT \
-  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 /** @brief Opens a node, recovers its databases, and begins to replicate.
  *
@@ -229,6 +234,56 @@ LITEFS_API int litefs_open(const litefs_options *options, litefs_node **node);
  * Threads: any, while no other call with this handle is under way.
  */
 LITEFS_API int litefs_close(litefs_node *node);
+
+/** @brief Does what litefs_close does, and tells whether all commits have left this machine. The handle stays.
+ *
+ * After any result but LITEFS_BUSY the node has stopped. The handle is then for litefs_message and for litefs_close,
+ * which must be called, and for nothing else. If another process runs the node, that goes on, and nothing is lacking.
+ *
+ * @param timeout_ms  how long a primary first waits for its connected replicas. The last upload to the backup then
+ * takes up to backup.stop-timeout, and cannot be cancelled.
+ * Errors: LITEFS_UNAVAILABLE: the backup or a replica may lack commits, and the message says which; the data directory
+ * has them. LITEFS_BUSY: as litefs_close. LITEFS_INVALID: the node is not open. LITEFS_FORKED.
+ * Threads: as litefs_close.
+ */
+LITEFS_API int litefs_stop(litefs_node *node, unsigned timeout_ms);
+
+/** @brief Ends the waits of other threads.
+ *
+ * A thread puts a handle to use, and then calls what it likes. Once the handle's cancellation is requested, each wait
+ * of that thread ends within a moment, also one that begins later. A function then answers LITEFS_CANCELLED, an SQL
+ * function SQLITE_INTERRUPT, an open on a replica SQLITE_BUSY or SQLITE_CANTOPEN, and a COMMIT that waits for the
+ * backup or at the response SQLITE_IOERR_FSYNC. What was waited for is not undone: a commit, a promotion or a handoff
+ * goes on. A COMMIT that waits for replicas before it is visible ends only at durability.timeout.
+ */
+typedef struct litefs_cancel litefs_cancel;
+
+/** @brief Makes a handle, which belongs to no node.
+ *
+ * @return to be freed with litefs_cancel_free; NULL: no memory.
+ * Errors: none. Threads: any.
+ */
+LITEFS_API litefs_cancel *litefs_cancel_create(void);
+
+/** @brief Puts a handle to use for the calling thread, in place of the one before. Several threads may use one.
+ *
+ * @param cancel  NULL: none.
+ * @return the one before, or NULL.
+ * Errors: none. Threads: any.
+ */
+LITEFS_API litefs_cancel *litefs_cancel_use(litefs_cancel *cancel);
+
+/** @brief Cancels the waits of the threads that use the handle, for good. NULL has no effect.
+ *
+ * Errors: none. Threads: any, also in a signal handler.
+ */
+LITEFS_API void litefs_cancel_request(litefs_cancel *cancel);
+
+/** @brief Frees a handle that no other thread uses. The calling thread ceases to use it. NULL has no effect.
+ *
+ * Errors: none. Threads: any.
+ */
+LITEFS_API void litefs_cancel_free(litefs_cancel *cancel);
 
 /** @brief A sentence about the last call with this handle that failed.
  *
@@ -482,6 +537,12 @@ LITEFS_API const char *litefs_vfs_name(litefs_node *node);
  * soon as its lock is asked for. Why something is refused is said by sqlite3_log. Temporary and in-memory databases are
  * SQLite's own.
  *
+ * With durability.level backup, or durability.at response, COMMIT returns when the transaction has reached that level.
+ * Other connections see it before. If it has not at durability.timeout, or the wait is interrupted, COMMIT answers
+ * SQLITE_IOERR_FSYNC: the transaction has happened here, and may last or not.
+ *
+ * If this process opens a database in DATA/db for writing without the VFS, the node logs that, and has it as a problem.
+ *
  * @param make_default  not 0: connections that name no VFS have this one. What lies outside of DATA/db is then opened by
  * SQLite's VFS "unix", and not replicated: libraries may have databases of their own. Another node's files are refused.
  * @return an SQLite result: SQLITE_OK; SQLITE_BUSY, with a litefs_message: the name is another node's (maybe the
@@ -538,6 +599,7 @@ struct sqlite3;
  *   litefs_delete(DB)        as litefs_delete: 1, or 0 where there is no such database. Not for triggers and views.
  *   litefs_backup_sync([DB [, MS]])   as litefs_backup_sync: 1, or an error, also at the deadline. DB may be a schema
  *                            of the connection, such as 'main'. MS is 60000 by default. Not for triggers and views.
+ *                            sqlite3_interrupt ends it.
  *   litefs_lag()             as litefs_lag; NULL where it is not known
  *   litefs_message()         why the VFS last refused something to this thread; NULL where it has not
  *   litefs_databases         a table of litefs_list_databases: name, state, detail, epoch, txid, checksum, position,

@@ -198,7 +198,11 @@ Status RoleRequests::take_static_lease(bool force) {
     others = parts_.node.replicas();
     others.push_back(evidence.lease.holder);
   }
-  evidence.peers = ask_nodes(parts_.env, parts_.node, others, force ? kEpochsMaxMs : kAnswerMaxMs);
+  try {
+    evidence.peers = ask_nodes(parts_.env, parts_.node, others, force ? kEpochsMaxMs : kAnswerMaxMs);
+  } catch (const std::system_error& error) {
+    return Error(ErrorCode::kUnavailable, std::string("the other nodes cannot be asked: ") + error.what());
+  }
   evidence.has_last_primarys_end = !force && has_last_primarys_end();
   if (const Decision decision = decide(evidence); decision.verb != Decision::Verb::kLead) return decision.error();
   Epoch known;

@@ -41,8 +41,8 @@ class TaskThreads {
   TaskThreads(const TaskThreads&) = delete;
   TaskThreads& operator=(const TaskThreads&) = delete;
 
-  // False: the call will not run, as there are too many tasks, or none and `starts` is false, or stop() has been
-  // called.
+  // False: the call will not run, as there are too many tasks or threads, or none and `starts` is false, or stop() has
+  // been called.
   bool post(const std::string& name, bool starts, Call call) {
     std::vector<std::unique_ptr<Thread>> ended;
     MutexLock lock(mutex_);
@@ -53,7 +53,12 @@ class TaskThreads {
     slot.wake.notify_one();
     if (!is_new) return true;
     ended.swap(ended_);
-    slot.thread = runtime_.start_thread(thread_name_, [this, name, &slot] { run(name, slot); });
+    try {
+      slot.thread = runtime_.start_thread(thread_name_, [this, name, &slot] { run(name, slot); });
+    } catch (const std::system_error&) {
+      slots_.erase(name);
+      return false;
+    }
     return true;
   }
 

@@ -142,6 +142,13 @@ void IncidentWatch::set_uncovered(Uncovered uncovered) {
   loop_.post([this, uncovered = std::move(uncovered)] { uncovered_ = uncovered; });
 }
 
+void IncidentWatch::post_bypass(const std::string& name) {
+  loop_.post([this, name] {
+    finder_.note_bypass(name);
+    look();
+  });
+}
+
 void IncidentWatch::role_changed() {
   loop_.post([this] { look(); });
 }

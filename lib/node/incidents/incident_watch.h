@@ -39,6 +39,8 @@ class IncidentWatch final : private NodeWatcher {
   void post_report(const RunReport& report);
   void post_event(TimelineEvent event);
   void set_uncovered(Uncovered uncovered);
+  // A program has opened the database without the VFS. That is a problem until the node stops.
+  void post_bypass(const std::string& name);
   ProxyCounts& proxy_counts() { return proxy_counts_; }
 
  private:

@@ -52,6 +52,11 @@ Problems ProblemFinder::find(const Uncovered& uncovered) {
   find_set_aside(found);
   find_in_application(found);
   find_in_proxy(found);
+  if (!bypassed_.empty()) {
+    found["bypass"] = {{.kind = "database",
+                        .what = bypassed_ + " was opened without the node's VFS, so commits may not be replicated",
+                        .remedy = "name the VFS in each open that may write, and restart the program"}};
+  }
   if (!uncovered.is_empty()) {
     found["uncovered"] = {{.kind = event_kind::kUncovered, .what = uncovered.sentence(), .remedy = uncovered.remedy()}};
   }

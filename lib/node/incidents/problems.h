@@ -43,6 +43,7 @@ class ProblemFinder {
   Problems find(const Uncovered& uncovered);
   // Each of these is a problem for as long as it is put aside.
   void watch(const ChangedFile& file) { changed_.push_back(file); }
+  void note_bypass(const std::string& name) { bypassed_ = name; }
 
  private:
   struct SeenReplica {
@@ -63,6 +64,7 @@ class ProblemFinder {
   RoleMachine& roles_ = sources_.roles;
   std::map<std::string, SeenReplica> replicas_;  // of this node's term, by host name
   std::vector<ChangedFile> changed_;
+  std::string bypassed_;     // the last database that a program has opened without the VFS
   std::string set_aside_;    // the name of one of them, as a worker has last found it
   bool is_listing_ = false;  // a worker is looking for that
 };

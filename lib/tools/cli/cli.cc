@@ -14,6 +14,7 @@
 #include "tools/client/terminal.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/node_application.h"
+#include "tools/daemon/witness_process.h"
 #include "tools/transfer/import_lock.h"
 
 namespace litefs {
@@ -57,6 +58,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
   std::string name = argv[1];
   if (name == kGuardWord) return run_guard_of_node({argv + 2, argv + argc}, streams.err);
   if (name == kKeeperWord) return run_keeper_of_node(streams.err);
+  if (name == kWitnessWord) return run_witness_of_node(streams.err);
   // The usual ways to ask, which are flags elsewhere.
   if (name == "-h" || name == "-help" || name == "--help") name = "help";
   if (name == "-version" || name == "--version") name = "version";

@@ -388,7 +388,7 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   if (has_secrets(options)) forbid_core_dumps();  // each change of the process's user resets that
   const bool runs_commands = !std::ranges::all_of(options.exec, &ExecCommand::if_primary);
   const std::unique_ptr<OutputRelay> output = runs_commands ? OutputRelay::start() : nullptr;
-  const std::unique_ptr<WitnessProcess> witness = WitnessProcess::start(options, config.log());
+  const std::unique_ptr<WitnessLink> witness = fork_witness(options, config.log());
   return Daemon({{config, signals, witness.get(), predecessor_max}, privileges, descriptors, output.get()})
       .run(std::move(front_end));
 }

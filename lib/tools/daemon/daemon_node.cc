@@ -13,6 +13,7 @@
 #include "node/cluster/start_checks.h"
 #include "node/core/node_file.h"
 #include "preload/protocol.h"
+#include "proxy/proxy.h"
 #include "tools/daemon/serve_front_end.h"
 #include "tools/transfer/import_process.h"
 
@@ -82,7 +83,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   TRY(make_keeper());
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
                                         .run_command = std::bind_front(run_by_process, options_.data_dir),
-                                        .runs_proxy = true,
+                                        .make_proxy = Proxy::create,
                                         .predecessor_max = parts_.predecessor_max,
                                         .is_cancelled = how.is_cancelled,
                                         .before_proxy = how.before_proxy,

@@ -9,42 +9,23 @@
 // A witness that may have missed a message is dismissed, and does nothing. If it dies with its node, as when a whole
 // container is killed, the lease runs out.
 //
-// Thread rule: start() while the process has one thread; the rest as DeathWitness says.
+// `litefs serve` and `litefs mount` fork their witness. A node in an application starts this program, and first sends
+// it its configuration.
+//
+// Thread rule: a process with one thread.
 #pragma once
 
-#include <sys/types.h>
-
-#include <atomic>
 #include <memory>
-#include <string>
+#include <ostream>
 
-#include "config/options.h"
-#include "env/descriptor.h"
-#include "node/core/death_witness.h"
+#include "services/witness_link.h"
 
 namespace litefs {
 
-class WitnessProcess final : public DeathWitness {
- public:
-  // Null: no other node can take the lease, or the process cannot be made, which is logged.
-  static std::unique_ptr<WitnessProcess> start(const Options& options, const Log& log);
-  // Dismisses the witness.
-  ~WitnessProcess() override;
+// Null: no other node can take the lease, or the process cannot be made, which is logged.
+std::unique_ptr<WitnessLink> fork_witness(const Options& options, const Log& log);
 
-  void leave(const std::string& will) override;
-  void await_guard(int socket) override;
-
- private:
-  explicit WitnessProcess(Log log) : log_(std::move(log)) {}
-  Status fork_witness(const Options& options);
-  void send(const std::string& text, const int* socket);
-  void dismiss();
-
-  const Log log_;
-  std::atomic<bool>* is_dismissed_ = nullptr;  // in memory that both processes share
-  Descriptor channel_;
-  pid_t pid_ = 0;
-  std::string will_;
-};
+// For `litefs` with kWitnessWord. Returns only if it cannot be a witness.
+int run_witness_of_node(std::ostream& err);
 
 }  // namespace litefs
