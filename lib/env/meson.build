@@ -23,6 +23,7 @@ env_sources = files(
   'sockets_directory.cc',
   'sole_opener.cc',
   'witness_channel.cc',
+  'tree_watch.cc',
   'worker_pool.cc',
   'write_watch.cc',
 )

@@ -9,8 +9,8 @@
 namespace litefs {
 namespace {
 
-constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_MOVED_FROM | IN_MOVED_TO | IN_CREATE |
-                                    IN_DELETE | IN_DELETE_SELF | IN_MOVE_SELF | IN_EXCL_UNLINK | IN_ONLYDIR;
+using Kind = TreeEvent::Kind;
+
 constexpr int64_t kTroubleRetryMs = 1000;
 constexpr int64_t kForeignRetryMs = 60'000;
 
@@ -30,28 +30,24 @@ void Need::add(const Need& other) {
 Status Changes::watch(const std::string& path, const Place& place) {
   const Descriptor opened = TRY(place.open(FileEntry::Kind::kDirectory));
   const std::string link = "/proc/self/fd/" + std::to_string(opened.get());
-  const int watch = inotify_add_watch(queue_.inotify(), link.c_str(), kWatchedEvents);
-  if (watch < 0 && errno != ENOSPC) return Error(ErrorCode::kUnavailable, place.error("watch").message());
-  if (watch < 0) {
-    unwatched_.insert(path);
-  } else {
-    watched_[watch] = path;
-    unwatched_.erase(path);
-  }
+  const Status added = watch_.add_directory(link, path, is_root_path(path));
+  if (!added.ok() && added.error().code() != ErrorCode::kNoSpace)
+    return Error(ErrorCode::kUnavailable,
+                 errno_error(added.error().system_error(), "watch " + place.shown()).message());
+  added.ok() ? void(unwatched_.erase(path)) : void(unwatched_.insert(path));
   removed_roots_.erase(path);
   return {};
 }
 
 void Changes::watch_marker(const FileTree::Root& root) {
-  if (marker_watch_) return;
+  if (is_marker_watched_) return;
   const std::string marker = "/proc/self/fd/" + std::to_string(root.opened.get()) + "/" + kMarkerName;
-  const int watch = inotify_add_watch(queue_.inotify(), marker.c_str(), IN_ACCESS | IN_ONESHOT | IN_DONT_FOLLOW);
-  if (watch >= 0) marker_watch_ = watch;
+  is_marker_watched_ = watch_.add_file(marker, kMarkerName, TreeWatch::Use::kRead).ok();
 }
 
 void Changes::unwatch_marker() {
-  if (marker_watch_) inotify_rm_watch(queue_.inotify(), *marker_watch_);
-  marker_watch_.reset();
+  watch_.remove_file(kMarkerName);
+  is_marker_watched_ = false;
 }
 
 // Those that are still there try again for a watch.
@@ -98,81 +94,86 @@ Result<std::vector<std::string>> Changes::look_into(const std::string& path, con
 
 void Changes::read_events() {
   const int64_t began_ns = file_clock_ns();
-  queue_.drain([this](const inotify_event& event) { return take_event(event); });
-  take_departure();
+  queue_.drain([this](const inotify_event& raw) {
+    // Half of a rename is no noise, as the other half may be of a name that is kept.
+    bool is_noise = raw.len != 0 && (raw.mask & IN_MOVE) == 0;
+    watch_.take(raw, [&](const TreeEvent& event) { is_noise = take_event(event) && is_noise; });
+    return is_noise;
+  });
+  watch_.end_batch([this](const TreeEvent& event) {
+    if (!take_event(event)) queue_.forget_noise();
+  });
   drained_ns_ = began_ns;
 }
 
-bool Changes::take_event(const inotify_event& event) {
-  if (event.mask & IN_Q_OVERFLOW) {
-    // A close may have been dropped.
-    for (auto& [path, change] : changes_) {
-      spoil(change);
-      if (std::exchange(change.is_open, false)) change.need.add({.must_read = true});
-      change.is_late = false;
-    }
-    for (const FileTree::Root& root : tree_.roots()) owe(root.key, {.is_deep = true});
-    return false;
-  }
-  if (event.wd == marker_watch_) {
-    if (event.mask & IN_ACCESS) marker_read_ms_ = steady_ms();
-    marker_watch_.reset();
-  }
-  const auto found = watched_.find(event.wd);
-  if (found == watched_.end()) return false;
-  if (event.len != 0) return take_event_of_name(event, found->second + "/" + event.name);
-  const std::string path = found->second;
-  has_unmount_ = has_unmount_ || (event.mask & IN_UNMOUNT) != 0;
-  if (event.mask & IN_IGNORED) watched_.erase(found);
-  if (!is_root_path(path)) return false;  // its parent tells the same
-  if (event.mask & IN_ATTRIB) owe(path, {});
-  if (event.mask & (IN_DELETE_SELF | IN_MOVE_SELF)) {
-    take_departure();
-    departure_ = Departure{0, path, true};
-    take_departure();
-    removed_roots_.insert(path);
+bool Changes::take_event(const TreeEvent& event) {
+  switch (event.kind) {
+    case Kind::kLostTrack: take_loss_of_track(); break;
+    case Kind::kUnmounted: has_unmount_ = true; break;
+    case Kind::kFileUsed: marker_read_ms_ = steady_ms(); [[fallthrough]];
+    case Kind::kFileGone: is_marker_watched_ = false; break;
+    case Kind::kTopGone:
+      take_departure(event.path, true);
+      removed_roots_.insert(event.path);
+      break;
+    default: return take_event_of_name(event);
   }
   return false;
 }
 
-bool Changes::take_event_of_name(const inotify_event& event, const std::string& path) {
-  const bool is_directory = (event.mask & IN_ISDIR) != 0;
-  const bool is_of_content = (event.mask & (IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB)) != 0;
-  if (tree_.is_left_out(path, is_directory)) return true;
-  const FileKind kind = is_directory ? FileKind::kShm : FileName::parse(path).kind;
-  const bool may_be_databases = !is_directory && (is_of_content || kind != FileKind::kDatabase);
-  if (may_be_databases && tree_.is_reserved(path) && tree_.use_of(path) == FileTree::Use::kDatabase) {
-    const bool is_touched = kind == FileKind::kDatabase && (event.mask & IN_ATTRIB) != 0;
-    if (is_touched) touch_database(path);
-    return !is_touched;
+void Changes::take_loss_of_track() {
+  // A close may have been dropped.
+  for (auto& [path, change] : changes_) {
+    spoil(change);
+    if (std::exchange(change.is_open, false)) change.need.add({.must_read = true});
+    change.is_late = false;
   }
-  if (kind == FileKind::kDatabase && !is_of_content && tree_.is_reserved(path)) touch_database(path);
-  if ((kind == FileKind::kJournal || kind == FileKind::kWal) && (event.mask & IN_DELETE)) tree_.note_journal(path);
-  if (event.mask & IN_MODIFY) return is_directory || take_write(path);
-  if ((event.mask & IN_MOVED_TO) && departure_ && departure_->cookie == event.cookie) {
-    const Departure from = *departure_;
-    departure_.reset();
-    take_move(from, path);
+  for (const FileTree::Root& root : tree_.roots()) owe(root.key, {.is_deep = true});
+}
+
+// Also notes what the event tells of a database.
+bool Changes::is_nodes_business(const TreeEvent& event) {
+  const std::string& path = event.path;
+  if (tree_.is_left_out(path, event.is_directory)) return true;
+  if (event.is_directory) return false;
+  const bool is_of_content =
+      event.kind == Kind::kWritten || event.kind == Kind::kClosed || event.kind == Kind::kAttributes;
+  const FileKind kind = FileName::parse(path).kind;
+  const bool is_main = kind == FileKind::kDatabase, is_reserved = tree_.is_reserved(path);
+  if ((is_of_content || !is_main) && is_reserved && tree_.use_of(path) == FileTree::Use::kDatabase) {
+    if (is_main && event.kind == Kind::kAttributes) touch_database(path);
+    return true;
+  }
+  if (is_main && !is_of_content && is_reserved) touch_database(path);
+  if ((kind == FileKind::kJournal || kind == FileKind::kWal) && event.kind == Kind::kRemoved) tree_.note_journal(path);
+  return false;
+}
+
+bool Changes::take_event_of_name(const TreeEvent& event) {
+  const std::string& path = event.path;
+  const bool is_own = !is_nodes_business(event);
+  if (event.kind == Kind::kMoved && !is_nodes_business({Kind::kLeft, event.from, event.is_directory})) {
+    is_own ? take_move(event) : take_departure(event.from, event.is_directory);
     return false;
   }
-  take_departure();
-  if (event.mask & IN_MOVED_FROM) {
-    departure_ = Departure{event.cookie, path, is_directory};
+  if (!is_own) return event.kind != Kind::kAttributes || !touched_databases_.contains(path);
+  if (event.kind == Kind::kWritten) return event.is_directory || take_write(path);
+  if (event.kind == Kind::kLeft) {
+    take_departure(path, event.is_directory);
     return false;
   }
   Change& change = change_of(path);
-  if (event.mask & IN_ATTRIB) {
+  if (event.kind == Kind::kAttributes) {
     if (!change.is_late) owe(path, {});
     return false;
   }
   change.is_open = change.is_late = false;
-  if ((event.mask & IN_CLOSE_WRITE) == 0) logs_.erase(path);
-  owe(path, {.must_read = true, .is_deep = is_directory});
+  if (event.kind != Kind::kClosed) logs_.erase(path);
+  owe(path, {.must_read = true, .is_deep = event.is_directory});
   return false;
 }
 
 bool Changes::take_write(const std::string& path) {
-  take_departure();
   Change& change = change_of(path);
   if (change.is_open) return true;
   if (!change.is_tolerant) spoil(change);
@@ -184,37 +185,25 @@ bool Changes::take_write(const std::string& path) {
   return false;
 }
 
-// A name has been renamed to a place that is not watched.
-void Changes::take_departure() {
-  if (!departure_) return;
-  const Departure gone = *departure_;
-  departure_.reset();
-  if (gone.is_directory) {
-    std::erase_if(watched_, [&](const auto& watch) {
-      const bool has_left = is_at_or_below(watch.second, gone.path);
-      if (has_left) inotify_rm_watch(queue_.inotify(), watch.first);
-      return has_left;
-    });
-  }
-  change_of(gone.path).is_open = false;
-  logs_.erase(gone.path);
-  owe(gone.path, {.must_read = true, .is_deep = gone.is_directory});
+// A name has been renamed to a place that is not kept.
+void Changes::take_departure(const std::string& path, bool is_directory) {
+  change_of(path).is_open = false;
+  logs_.erase(path);
+  owe(path, {.must_read = true, .is_deep = is_directory});
 }
 
-void Changes::take_move(const Departure& from, const std::string& to) {
-  const auto moved = [&](const std::string& path) { return to + path.substr(from.path.size()); };
+void Changes::take_move(const TreeEvent& event) {
+  const std::string &from = event.from, &to = event.path;
+  const auto moved = [&](const std::string& path) { return to + path.substr(from.size()); };
   std::vector<std::string> paths;
-  if (changes_.contains(from.path)) paths.push_back(from.path);
-  if (paths.empty() || from.is_directory) moves_.push_back({from.path, to});
-  if (from.is_directory) {
-    for (auto& [watch, path] : watched_) {
-      if (is_at_or_below(path, from.path)) path = moved(path);
-    }
+  if (changes_.contains(from)) paths.push_back(from);
+  if (paths.empty() || event.is_directory) moves_.push_back({from, to});
+  if (event.is_directory) {
     for (auto [at, end] = range_below(changes_, to); at != end; ++at) spoil(at->second);
-    for (auto [at, end] = range_below(changes_, from.path); at != end; ++at) paths.push_back(at->first);
+    for (auto [at, end] = range_below(changes_, from); at != end; ++at) paths.push_back(at->first);
   }
   change_of(to).is_open = change_of(to).is_late = false;
-  for (const std::string& path : {from.path, to}) logs_.erase(path);
+  for (const std::string& path : {from, to}) logs_.erase(path);
   for (const std::string& path : paths) {
     Change source = std::move(changes_.extract(path).mapped());
     spoil(source);
@@ -225,8 +214,8 @@ void Changes::take_move(const Departure& from, const std::string& to) {
     target.since_file_ns = std::min(target.since_file_ns, source.since_file_ns);
   }
   const bool is_awaited = change_of(to).need.is_awaited;
-  owe(to, {.is_deep = from.is_directory});
-  owe(from.path, {.must_read = true, .is_deep = from.is_directory, .is_awaited = is_awaited});
+  owe(to, {.is_deep = event.is_directory});
+  owe(from, {.must_read = true, .is_deep = event.is_directory, .is_awaited = is_awaited});
 }
 
 // ---- the work ----

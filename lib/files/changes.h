@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "env/tree_watch.h"
 #include "files/event_queue.h"
 #include "files/file_tree.h"
 
@@ -112,33 +113,28 @@ class Changes {
   int64_t done_until_ns() const;
 
  private:
-  struct Departure {
-    uint32_t cookie = 0;
-    std::string path;
-    bool is_directory = false;
-  };
-
   // True: the event has changed nothing.
-  bool take_event(const inotify_event& event);
-  bool take_event_of_name(const inotify_event& event, const std::string& path);
+  bool take_event(const TreeEvent& event);
+  bool take_event_of_name(const TreeEvent& event);
+  bool is_nodes_business(const TreeEvent& event);
   bool take_write(const std::string& path);
-  void take_departure();
-  void take_move(const Departure& from, const std::string& to);
+  void take_loss_of_track();
+  void take_departure(const std::string& path, bool is_directory);
+  void take_move(const TreeEvent& event);
   Change& change_of(const std::string& path);
   static void spoil(Change& change);
   bool is_ready(const Change& change, int64_t now_ms) const;
 
   EventQueue& queue_;
   FileTree& tree_;
-  std::map<int, std::string> watched_;
+  TreeWatch watch_{queue_.inotify(), TreeWatch::Scope::kContent};
   std::map<std::string, Change> changes_;
   std::vector<Move> moves_;
   std::set<std::string> unwatched_;
   std::set<std::string> logs_;
-  std::optional<Departure> departure_;  // the first half of a rename
   std::set<std::string> removed_roots_;
   std::set<std::string> touched_databases_;
-  std::optional<int> marker_watch_;
+  bool is_marker_watched_ = false;
   std::optional<int64_t> marker_read_ms_;
   bool has_unmount_ = false;
   bool is_in_round_ = false;

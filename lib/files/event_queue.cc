@@ -12,6 +12,7 @@
 #include "changelog/page_codec.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "env/tree_watch.h"
 
 namespace litefs {
 namespace {
@@ -21,15 +22,6 @@ constexpr size_t kBacklogBytes = size_t{64} << 10;
 constexpr size_t kEventBytesMax = sizeof(inotify_event) + NAME_MAX + 1;
 constexpr useconds_t kTurnPauseUs = 20;
 
-template <class Visit>
-void each_event(const char* events, size_t size, Visit visit) {
-  for (size_t at = 0; at < size;) {
-    const auto* event = reinterpret_cast<const inotify_event*>(events + at);
-    visit(*event);
-    at += sizeof *event + event->len;
-  }
-}
-
 }  // namespace
 
 // New memory is zero, which is a valid state.
@@ -37,6 +29,7 @@ struct EventQueue::Shared {
   std::atomic<bool> is_taken;
   std::atomic<uint64_t> progress;
   std::atomic<uint64_t> stored_bytes;
+  std::atomic<uint64_t> noise_drops;
   uint32_t seed;  // strangers choose the names
   // The rest is for whoever has the turn.
   bool is_settled;
@@ -61,7 +54,7 @@ class EventQueue::Turn {
 };
 
 Result<std::unique_ptr<EventQueue>> EventQueue::create() {
-  Descriptor inotify(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+  Descriptor inotify(open_inotify());
   if (!inotify.valid()) return errno_error(errno, "watch the files (see fs.inotify.max_user_instances)");
   Descriptor memory(memfd_create("files", MFD_CLOEXEC));
   if (!memory.valid() || ftruncate(memory.get(), sizeof(Shared)) != 0) return errno_error(errno, "watch the files");
@@ -94,9 +87,10 @@ bool EventQueue::fill_backlog() {
     const ssize_t count = read(inotify(), shared_->backlog, kBacklogBytes);
     if (count <= 0) return false;
     const auto size = static_cast<size_t>(count);
-    each_event(shared_->backlog, size, [&](const inotify_event& event) {
+    each_inotify_event(shared_->backlog, size, [&](const inotify_event& event) {
       if (shared_->backlog_bytes == 0 && !is_noise(event)) shared_->backlog_bytes = size;
     });
+    if (shared_->backlog_bytes == 0) ++shared_->noise_drops;
     if (shared_->backlog_bytes == 0 && size + kEventBytesMax <= kBacklogBytes) return false;
   }
   shared_->is_settled = false;
@@ -110,13 +104,20 @@ bool EventQueue::is_quiet() {
   return is_quiet;
 }
 
+bool EventQueue::has_news() {
+  const Turn turn(*shared_);
+  return fill_backlog();
+}
+
+uint64_t EventQueue::noise_drops() const { return shared_->noise_drops; }
+
 void EventQueue::drain(const std::function<bool(const inotify_event&)>& take) {
   const Turn turn(*shared_);
   // A busy writer must not keep this going for ever.
   int queued_bytes = 0;
   if (ioctl(inotify(), FIONREAD, &queued_bytes) != 0) queued_bytes = INT_MAX;
   for (int64_t left = queued_bytes + static_cast<int64_t>(shared_->backlog_bytes); left > 0 && fill_backlog();) {
-    each_event(shared_->backlog, shared_->backlog_bytes, [&](const inotify_event& event) {
+    each_inotify_event(shared_->backlog, shared_->backlog_bytes, [&](const inotify_event& event) {
       if (is_noise(event)) return;
       if (!take(event)) {
         shared_->noise_kinds = 0;

@@ -35,6 +35,10 @@ class EventQueue {
   // Whether the archive has every change so far. False also if that cannot be told at once.
   bool is_quiet();
 
+  // Drops the noise that has come, and answers whether there is more than that.
+  bool has_news();
+  // Rises whenever either process has dropped noise.
+  uint64_t noise_drops() const;
   // Gives all events that have come to `take`, without the noise. It answers whether the event has changed nothing,
   // so that its like is noise until another one has.
   void drain(const std::function<bool(const inotify_event&)>& take);

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 
@@ -19,6 +20,7 @@ namespace {
 constexpr int kKeeperTickMs = 250;
 // Unless somebody waits, events gather for so long. Fewer rounds then store fewer temporary files.
 constexpr int kGatherMs = 10;
+constexpr int64_t kLookInNoiseMs = 50;
 constexpr int kBusyPauseMs = 20;
 constexpr int kFailurePauseMs = 1000;
 constexpr int64_t kKeeperStopMaxMs = 3000;
@@ -43,12 +45,26 @@ class KeeperLoop {
   }
 
  private:
+  // Until there is a request or an event that is no noise. The node may have left events in the shared memory, and then
+  // sends a request. Each commit to a database would wake a process that sleeps on the queue, so while there is noise
+  // the keeper only looks into the queue at intervals.
+  void await_work(int64_t until_ms) {
+    for (int64_t left_ms = until_ms - steady_ms(); left_ms > 0; left_ms = until_ms - steady_ms()) {
+      const bool is_noisy = std::exchange(noise_drops_, queue_.noise_drops()) != queue_.noise_drops();
+      pollfd wanted[] = {{kKeeperSocket, POLLIN, 0}, {queue_.inotify(), POLLIN, 0}};
+      poll(wanted, is_noisy ? 1 : 2, static_cast<int>(std::min(left_ms, is_noisy ? kLookInNoiseMs : left_ms)));
+      if (wanted[0].revents != 0 || (wanted[1].revents != 0 && is_readable(kKeeperSocket, kGatherMs))) return;
+      if (queue_.has_news()) return;
+    }
+  }
+
   // False: the node has gone.
   bool wait(int pause_ms) {
-    pollfd wanted[] = {{kKeeperSocket, POLLIN, 0}, {queue_.inotify(), POLLIN, 0}};
-    // The node may have left events in the shared memory, and then sends a request.
-    poll(wanted, has_failed_ || pause_ms < 0 ? 1 : 2, pause_ms);
-    if (wanted[0].revents == 0 && pause_ms != 0 && wanted[1].revents != 0) is_readable(kKeeperSocket, kGatherMs);
+    if (has_failed_ || pause_ms <= 0) {
+      is_readable(kKeeperSocket, pause_ms);
+    } else {
+      await_work(steady_ms() + pause_ms);
+    }
     for (KeeperRequest request;; request_ = request) {
       const ssize_t size = recv(kKeeperSocket, &request, sizeof request, MSG_DONTWAIT);
       if (size != sizeof request) return size < 0 && (errno == EAGAIN || errno == EINTR);
@@ -86,6 +102,7 @@ class KeeperLoop {
   KeeperRequest::Role role_ = KeeperRequest::Role::kUndecided;  // of the last work
   KeeperReport report_;
   KeeperReport sent_;
+  uint64_t noise_drops_ = 0;  // as last seen
   bool has_failed_ = false;
 };
 

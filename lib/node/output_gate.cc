@@ -27,6 +27,8 @@ constexpr size_t kClearDatabasesMax = 8;
 
 Error lost_role() { return {ErrorCode::kReadOnly, "this node is not the primary any more"}; }
 
+bool is_mounted(const Options& options) { return !options.fuse_dir.empty() && !options.program.serve.is_on; }
+
 // With journal_mode MEMORY or OFF, and with some journals that are passed through, no request to a mount tells of a
 // commit. To look is no use of the database.
 Status capture_unseen(Database& database) {
@@ -144,6 +146,11 @@ bool OutputGate::stayed_replica(Stamp since) {
 // In the order of a round: what one step misses has reached the next.
 bool OutputGate::is_clear(Stamp since) {
   if (is_stopping_ || parts_.env.clock.monotonic_ns() >= all_readable_until_ns_) return false;
+  {
+    // After most writes this tells already, without a system call.
+    MutexLock lock(mutex_);
+    if (!unconfirmed_.empty()) return false;
+  }
   FrontEnd* const front_end = relay_.front_end();
   if ((parts_.env.keeper && !parts_.env.keeper->is_stored()) || !front_end || !front_end->is_caught_up()) return false;
   const std::vector<std::shared_ptr<Database>> open = parts_.store.open_ones();
@@ -229,14 +236,13 @@ Status OutputGate::capture_once(const Scope& scope) {
     return !wanted.waits() && !wanted.in_backup;
   };
   std::erase_if(found.unreadable, [&](const auto& file) { return is_asynchronous(file.first); });
-  const bool is_mounted = !parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on;
   TRY(record_removals(name));
   // The front end has reopened the evicted ones that were written.
   for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
     if ((!name.empty() && database->name() != name) || is_asynchronous(database->name())) continue;
     const DatabaseState state = database->state();
     if (state == DatabaseState::kReady) TRY(database->update_position());
-    if (state == DatabaseState::kReady && is_mounted) TRY(capture_unseen(*database));
+    if (state == DatabaseState::kReady && is_mounted(parts_.options)) TRY(capture_unseen(*database));
     database->wal().unasked_since_ns = 0;
     if (scope.is_for_response && parts_.options.program.serve.is_on) database->wal().gated_ns = began_ns;
     if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
@@ -255,7 +261,7 @@ Status OutputGate::capture_once(const Scope& scope) {
 
 // The housekeeper would take up to a second for that, and wait until nobody has the file open.
 Status OutputGate::record_removals(const std::string& name) {
-  if (!parts_.options.fuse_dir.empty() && !parts_.options.program.serve.is_on) return {};  // a mount sees each unlink
+  if (is_mounted(parts_.options)) return {};  // a mount sees each unlink
   MutexLock turn(removals_mutex_);
   std::vector<std::shared_ptr<Database>> gone;
   if (parts_.options.program.serve.is_on && durability_.wants_copies()) {

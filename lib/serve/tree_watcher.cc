@@ -25,11 +25,6 @@ constexpr std::chrono::milliseconds kBatchEvery{20};
 // A bind mount may form a loop.
 constexpr int kScanDepthMax = 32;
 
-// SQLite as root sets the owner of -wal and -shm at each open.
-bool is_chown_of_companion(const DirectoryWatch::Event& event) {
-  return event.is_attribute && FileName::parse(event.name).kind != FileKind::kDatabase;
-}
-
 }  // namespace
 
 Result<std::unique_ptr<TreeWatcher>> TreeWatcher::create(Node& node, Changed changed, std::function<void()> scanned) {
@@ -65,26 +60,26 @@ void TreeWatcher::stop() {
   thread_.reset();
 }
 
-void TreeWatcher::watch_wal(const std::string& database) {
+void TreeWatcher::watch_wal(const std::string& database) { watch_next_write(database + "-wal"); }
+
+bool TreeWatcher::watch_file(const std::string& database) { return watch_next_write(database); }
+
+bool TreeWatcher::watch_next_write(const std::string& file) {
   MutexLock lock(mutex_);  // so that the watch is known before its event is taken
-  remember(watch_->add_file(path_of(database + "-wal")), {.name = database});
+  const Result<bool> is_new = tree_.add_file(path_of(file), file, TreeWatch::Use::kWrite);
+  if (!is_new.ok()) note_refusal(is_new.error());
+  return is_new.ok() && is_new.value();
 }
 
-bool TreeWatcher::watch_file(const std::string& database) {
+void TreeWatcher::watch_directory(const std::string& real_path, const std::string& name) {
   MutexLock lock(mutex_);
-  const Result<int> watch = watch_->add_file(path_of(database));
-  const auto known = watch.ok() ? watched_.find(watch.value()) : watched_.end();
-  if (known != watched_.end() && known->second.name == database) return false;
-  remember(watch, {.name = database, .is_batched = true});
-  return watch.ok();
+  const Status added = tree_.add_directory(real_path, name, name.empty());
+  if (!added.ok()) note_refusal(added.error());
 }
 
-void TreeWatcher::remember(const Result<int>& watch, Watched watched) {
-  if (watch.ok()) {
-    watched_[watch.value()] = std::move(watched);
-  } else if (watch.error().code() == ErrorCode::kNoSpace && !std::exchange(told_of_limit_, true)) {
-    env_.log.warning("cannot watch all files; some commits will be replicated seconds later").error(watch.error());
-  }
+void TreeWatcher::note_refusal(const Error& why) {
+  if (why.code() == ErrorCode::kNoSpace && !std::exchange(told_of_limit_, true))
+    env_.log.warning("cannot watch all files; some commits will be replicated seconds later").error(why);
 }
 
 // In this order, as the thread clears the flag before it takes events.
@@ -127,8 +122,7 @@ void TreeWatcher::run() {
       MutexLock lock(mutex_);
       has_told_all_ = false;
     }
-    const std::vector<DirectoryWatch::Event> events = watch_->take();
-    for (const DirectoryWatch::Event& event : events) take(event, names);
+    const bool has_events = take_events(names);
     if (!written_.empty() && (is_flushing || env_.runtime.now() >= next_batch_)) {
       names.merge(std::exchange(written_, {}));
       next_batch_ = env_.runtime.now() + kBatchEvery;
@@ -141,8 +135,8 @@ void TreeWatcher::run() {
       if (std::exchange(flushes_done_, ticket) != ticket) flushed_.notify_all();
     }
     // Each short connection would wake this thread twice.
-    if (!events.empty() && names.empty()) idle_wakes_ = std::min(idle_wakes_ + 1, kIdleWakesMax);
-    if (events.empty() || !names.empty()) idle_wakes_ = 0;
+    if (has_events && names.empty()) idle_wakes_ = std::min(idle_wakes_ + 1, kIdleWakesMax);
+    if (!has_events || !names.empty()) idle_wakes_ = 0;
     if (idle_wakes_ == kIdleWakesMax) env_.runtime.sleep_for(kPauseInNoise);
   }
   absent_.look(true);
@@ -171,30 +165,46 @@ void TreeWatcher::scan_known(int64_t since_ns, std::set<std::string>& names) {
   }
 }
 
-void TreeWatcher::take(const DirectoryWatch::Event& event, std::set<std::string>& names) {
-  Watched watched;
+bool TreeWatcher::take_events(std::set<std::string>& names) {
+  std::vector<TreeEvent> events;
+  const TreeWatch::Tell collect = [&](const TreeEvent& event) { events.push_back(event); };
+  const bool has_any = watch_->take([&](const inotify_event& event) {
+    MutexLock lock(mutex_);
+    tree_.take(event, collect);
+  });
   {
     MutexLock lock(mutex_);
-    has_lost_track_ = has_lost_track_ || event.watch < 0;
-    const auto found = watched_.find(event.watch);
-    if (found == watched_.end()) return;
-    watched = found->second;
-    if (event.is_last) watched_.erase(found);
+    tree_.end_batch(collect);
   }
-  if (!watched.is_directory) {
-    (watched.is_batched ? written_ : names).insert(watched.name);
-  } else if (event.name.empty() || is_chown_of_companion(event)) {
-    return;
-  } else if (!event.is_directory) {
-    add_database_of(watched.name + event.name, names);
-  } else if (choice_.may_contain(watched.name + event.name)) {
-    // It has come with files, or has taken databases along.
-    const std::string directory = watched.name + event.name + "/";
-    scan(directory, 0, 0, names);
-    if (env_.files.info(root_ + directory).ok()) return;
-    for (const std::shared_ptr<Database>& database : node_.store().all()) {
-      if (database->name().starts_with(directory)) names.insert(database->name());
-    }
+  for (const TreeEvent& event : events) take(event, names);
+  return has_any;
+}
+
+void TreeWatcher::take(const TreeEvent& event, std::set<std::string>& names) {
+  using Kind = TreeEvent::Kind;
+  const FileName file = FileName::parse(event.path);
+  if (event.kind == Kind::kLostTrack || event.kind == Kind::kTopGone) {
+    has_lost_track_ = true;
+  } else if (event.kind == Kind::kFileUsed || event.kind == Kind::kFileGone) {
+    (file.kind == FileKind::kDatabase ? written_ : names).insert(file.database);
+  } else if (event.kind == Kind::kAttributes) {
+    // SQLite as root sets the owner of -wal and -shm at each open.
+    if (!event.path.empty() && file.kind == FileKind::kDatabase) take_name(event.path, event.is_directory, names);
+  } else if (event.kind != Kind::kUnmounted) {
+    if (event.kind == Kind::kMoved) take_name(event.from, event.is_directory, names);
+    take_name(event.path, event.is_directory, names);
+  }
+}
+
+void TreeWatcher::take_name(const std::string& name, bool is_directory, std::set<std::string>& names) {
+  if (!is_directory) return add_database_of(name, names);
+  if (!choice_.may_contain(name)) return;
+  // It has come with files, or has taken databases along.
+  const std::string directory = name + "/";
+  scan(directory, 0, 0, names);
+  if (env_.files.info(root_ + directory).ok()) return;
+  for (const std::shared_ptr<Database>& database : node_.store().all()) {
+    if (database->name().starts_with(directory)) names.insert(database->name());
   }
 }
 
@@ -210,7 +220,7 @@ void TreeWatcher::scan_all(bool tells_of_all) {
   bool sees_new_files = false;
   {
     MutexLock lock(mutex_);
-    sees_new_files = !told_of_limit_ && !watched_.empty();
+    sees_new_files = !told_of_limit_ && tree_.has_directories();
   }
   if (choice_.finds_by_use && sees_new_files && !tells_of_all) {
     scan_known(since_ms * 1'000'000, names);
@@ -230,10 +240,7 @@ void TreeWatcher::scan_all(bool tells_of_all) {
 
 // The names in the archive's own directory count as if they were in DATA/db.
 void TreeWatcher::scan_archive(int64_t since_ns, std::set<std::string>& names) {
-  {
-    MutexLock lock(mutex_);
-    remember(watch_->add_directory(archive_root_), {.name = "", .is_directory = true});
-  }
+  watch_directory(archive_root_, "");
   for (const char* suffix : {"", "-wal"}) {
     const Result<FileInfo> file = env_.files.info(archive_root_ + kArchiveName + suffix);
     if (file.ok() && file.value().ctime_ns >= since_ns) add_database_of(kArchiveName, names);
@@ -241,11 +248,7 @@ void TreeWatcher::scan_archive(int64_t since_ns, std::set<std::string>& names) {
 }
 
 void TreeWatcher::scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names) {
-  {
-    // Before the listing: what comes later raises an event.
-    MutexLock lock(mutex_);
-    remember(watch_->add_directory(root_ + directory), {.name = directory, .is_directory = true});
-  }
+  watch_directory(root_ + directory, directory.substr(0, directory.rfind('/')));
   const Result<std::vector<std::string>> entries = env_.files.list(root_ + directory);
   if (!entries.ok()) return;
   for (const std::string& entry : entries.value()) {

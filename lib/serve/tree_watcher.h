@@ -10,7 +10,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -43,22 +42,23 @@ class TreeWatcher {
   bool is_flushed();
 
  private:
-  struct Watched {
-    std::string name;  // a directory's with a slash at its end, or a database's
-    bool is_directory = false;
-    bool is_batched = false;
-  };
   TreeWatcher(Node& node, Changed changed, std::function<void()> scanned, std::unique_ptr<DirectoryWatch> watch);
   std::string path_of(const std::string& file) const;
   void run();
-  void take(const DirectoryWatch::Event& event, std::set<std::string>& names);
+  // False: there was no event.
+  bool take_events(std::set<std::string>& names);
+  void take(const TreeEvent& event, std::set<std::string>& names);
+  void take_name(const std::string& name, bool is_directory, std::set<std::string>& names);
   void add_database_of(const std::string& file, std::set<std::string>& names);
   void scan_known(int64_t since_ns, std::set<std::string>& names);
   void scan_archive(int64_t since_ns, std::set<std::string>& names);
   void scan_all(bool tells_of_all);
   // Of files whose time is `since_ns` or later.
   void scan(const std::string& directory, int64_t since_ns, int depth, std::set<std::string>& names);
-  void remember(const Result<int>& watch, Watched watched) REQUIRES(mutex_);
+  // False: it has been watched already, or cannot be.
+  bool watch_next_write(const std::string& file);
+  void watch_directory(const std::string& real_path, const std::string& name);
+  void note_refusal(const Error& why) REQUIRES(mutex_);
 
   Node& node_;
   const NodeEnvironment& env_;
@@ -80,7 +80,7 @@ class TreeWatcher {
 
   Mutex mutex_;  // a leaf
   CondVar flushed_;
-  std::map<int, Watched> watched_ GUARDED_BY(mutex_);
+  TreeWatch tree_ GUARDED_BY(mutex_){watch_->inotify(), TreeWatch::Scope::kNames};
   uint64_t flushes_asked_ GUARDED_BY(mutex_) = 0;
   uint64_t flushes_done_ GUARDED_BY(mutex_) = 0;
   bool told_of_limit_ GUARDED_BY(mutex_) = false;
