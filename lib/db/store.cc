@@ -8,6 +8,7 @@
 #include "db/files/companion_owners.h"
 #include "db/state/directories.h"
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "env/process.h"
 #include "env/worker_pool.h"
 #include "sqlite/header.h"
@@ -41,7 +42,7 @@ Status Store::open() {
   TRY(env_.files.make_directories(db_dir));
   if (!TRY(env_.files.exists(meta_dir))) TRY(make_private_directory(env_.files, meta_dir));
   std::set<std::string> names;
-  for (const std::string& escaped : TRY(env_.files.list(meta_dir))) {
+  for (const std::string& escaped : TRY(meta_entries(env_.files, env_.data_dir))) {
     std::optional<std::string> name = unescape_database_name(escaped);
     if (name && !choice().takes(*name)) {
       if (!choice().excludes(*name)) env_.log.warning("a former database is not chosen any more").kv("database", *name);
@@ -52,7 +53,8 @@ Status Store::open() {
     }
   }
   TRY(find_files("", names));
-  if (choice().takes_archive && is_database_file(database_path(env_.data_dir, kArchiveName))) names.insert(kArchiveName);
+  if (choice().takes_archive && is_database_file(database_path(env_.data_dir, kArchiveName)))
+    names.insert(kArchiveName);
   enter_all({names.begin(), names.end()});
   resolve_groups();
   return {};

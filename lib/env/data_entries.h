@@ -31,7 +31,8 @@ inline constexpr const char* kFormerEntry = "former";
 inline constexpr DataEntry kDataEntries[] = {
     {"db", DataEntry::kUsersData, "lib/env/data_layout.h",
      "the SQLite files; or a link or a text that names their directory"},
-    {"archive", DataEntry::kUsersData, "lib/env/data_layout.h", "the archive of the application's files"},
+    {"archive", DataEntry::kUsersData, "lib/env/data_layout.h",
+     "the archive of the application's files; or a text that names its directory"},
     {"local", DataEntry::kUsersData, "fuse/fs/local_files.h", "the mount's ordinary files"},
 
     {kDeletedEntry, DataEntry::kKeptCopies, "lib/db/kept/deleted_states.h", "manifests and SQLite files, which expire"},

@@ -32,12 +32,14 @@ std::string databases_dir(const std::string& data_dir) {
 
 bool has_archive_apart(const std::string& data_dir) {
   struct stat info {};
-  return lstat((data_dir + "/" + kArchiveDirName).c_str(), &info) == 0 && S_ISDIR(info.st_mode);
+  const std::string path = data_dir + "/" + kArchiveDirName;
+  return lstat(path.c_str(), &info) == 0 && (S_ISDIR(info.st_mode) || !path_named_by(path).empty());
 }
 
 std::string databases_dir(const std::string& data_dir, const std::string& name) {
-  const bool is_apart = name == kArchiveName && has_archive_apart(data_dir);
-  return is_apart ? data_dir + "/" + kArchiveDirName : databases_dir(data_dir);
+  if (name != kArchiveName || !has_archive_apart(data_dir)) return databases_dir(data_dir);
+  const std::string usual = data_dir + "/" + kArchiveDirName, named = path_named_by(usual);
+  return named.empty() ? usual : named;
 }
 
 std::string database_path(const std::string& data_dir, const std::string& name) {

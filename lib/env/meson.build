@@ -15,6 +15,7 @@ env_sources = files(
   'lock_kinds.cc',
   'lock_table.cc',
   'log_thread.cc',
+  'meta_directories.cc',
   'new_inode.cc',
   'owned_descriptor.cc',
   'process.cc',
@@ -22,8 +23,8 @@ env_sources = files(
   'quiet_signals.cc',
   'sockets_directory.cc',
   'sole_opener.cc',
-  'witness_channel.cc',
   'tree_watch.cc',
+  'witness_channel.cc',
   'worker_pool.cc',
   'write_watch.cc',
 )

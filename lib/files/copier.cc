@@ -1,6 +1,9 @@
 #include "files/copier.h"
 
+#include <linux/magic.h>
 #include <poll.h>
+#include <sys/vfs.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -19,6 +22,21 @@ constexpr int64_t kBusyRetryMs = 60'000;
 constexpr int64_t kBusyQuietMs = 1000;
 constexpr int64_t kLateShownMs = 60'000;
 constexpr size_t kLateShownMax = 10;
+// A writer that syncs leaves no page dirty for so long.
+constexpr int64_t kUnsyncedForMs = 1000;
+constexpr size_t kUnsyncedLogsMax = 1000;
+
+// By cachestat(2), which Linux has from 6.5 on. False also if that cannot tell, as in memory or on an overlay.
+bool is_known_synced(int file) {
+  constexpr long kCachestat = 451;  // on all architectures
+  const uint64_t whole_file[2] = {};
+  struct {
+    uint64_t cached, dirty, writeback, evicted, recently_evicted;
+  } pages = {};
+  struct statfs volume = {};
+  return fstatfs(file, &volume) == 0 && volume.f_type != TMPFS_MAGIC && volume.f_type != RAMFS_MAGIC &&
+         syscall(kCachestat, file, whole_file, &pages, 0) == 0 && pages.cached != 0 && pages.dirty == 0;
+}
 
 }  // namespace
 
@@ -117,7 +135,8 @@ Result<Copier::Copy> Copier::read_file(Round& round, const std::string& path, co
         TRY(reader_.read({path, place, file.get(), stamp, stored, is_open, need.is_thorough, is_named_as_log(path)}));
     entry.content = read.hashes;
     entry.size_bytes = read.size_bytes;
-    const bool is_log = read.is_text && !read.was_overwritten && is_named_as_log(path);
+    const bool is_log =
+        read.is_text && !read.was_overwritten && is_named_as_log(path) && stays_unsynced(path, file.get());
     parts_.changes.set_log(path, is_log);
     is_log&& change.is_open ? void(late_ms_[path] = steady_ms()) : void(late_ms_.erase(path));
     copy.is_store = !is_log && stored && (is_open || stamp.size_bytes > kChunkBytes);
@@ -132,6 +151,15 @@ Result<Copier::Copy> Copier::read_file(Round& round, const std::string& path, co
   copy.known.is_recent = stamp.ctime_ns >= began_ns && stamp.size_bytes <= kRereadBytesMax;
   copy.entry = std::move(entry);
   return copy;
+}
+
+bool Copier::stays_unsynced(const std::string& path, int file) {
+  if (is_known_synced(file)) {
+    unsynced_since_ms_.erase(path);
+    return false;
+  }
+  if (unsynced_since_ms_.size() > kUnsyncedLogsMax) unsynced_since_ms_.clear();
+  return steady_ms() - unsynced_since_ms_.try_emplace(path, steady_ms()).first->second >= kUnsyncedForMs;
 }
 
 Result<bool> Copier::puts_off(const std::string& path, const Change& change, const FileStamp& stamp) {

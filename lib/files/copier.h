@@ -2,7 +2,8 @@
 //
 // A round does not wait for these files:
 //
-//   a log                    text that stays open, in a file or a directory that is named so. It is copied by a timer
+//   a log                    text that stays open, in a file or a directory that is named so, and that its writer
+//                            does not sync. It is copied by a timer
 //   an upload in progress    a new file that has grown faster than it is stored, and still does. A sync waits for it
 //   a file that is too busy  no round has met a quiet moment of it. It keeps its last good state, and so nothing is
 //                            removed from its directory
@@ -65,6 +66,8 @@ class Copier {
   Result<std::optional<Copy>> copy_file(Round& round, const std::string& path, const Change& change,
                                         const FileStamp& stamp);
   Result<Copy> read_file(Round& round, const std::string& path, const Change& change);
+  // Whether all readings for a while have found bytes that are not on the disk yet.
+  bool stays_unsynced(const std::string& path, int file);
   Result<bool> puts_off(const std::string& path, const Change& change, const FileStamp& stamp);
   Status check_limits(Round& round, const std::string& path, const FileStamp& stamp) const;
   bool is_in_place(const std::string& path, const FileStamp& stamp, const std::optional<FileEntry>& old) const;
@@ -73,7 +76,8 @@ class Copier {
   FileReader& reader_;
   const uint64_t bytes_max_;
   std::map<std::string, int64_t> late_ms_;
-  std::map<std::string, int64_t> new_since_ms_;  // of open files that may be uploads in progress
+  std::map<std::string, int64_t> new_since_ms_;       // of open files that may be uploads in progress
+  std::map<std::string, int64_t> unsynced_since_ms_;  // of files that are named as logs
   bool waits_for_uploads_ = false;
   std::map<std::string, int64_t> busy_until_ms_;  // when the next try is due, even if the file is still being written
 };

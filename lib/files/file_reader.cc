@@ -5,11 +5,14 @@
 
 #include "changelog/page_codec.h"
 #include "env/clock.h"
+#include "env/process.h"
 
 namespace litefs {
 namespace {
 
 constexpr uint64_t kPresumedFromBytes = uint64_t{8} << 20;
+// A larger store would hold up each response for too long.
+constexpr uint64_t kStoreReadWholeBytesMax = uint64_t{128} << 20;
 constexpr int kAppendsTrusted = 3;
 constexpr int64_t kWholeReadingAfterMs = 10'000;
 // A larger file is read whole more rarely.
@@ -23,8 +26,11 @@ bool is_text_chunk(ByteView chunk) { return std::memchr(chunk.data(), 0, chunk.s
 
 bool FileReader::Reading::only_grows() const { return !was_overwritten && appends >= kAppendsTrusted; }
 
-FileReader::FileReader(ChunkWriter& chunks, EventQueue& queue)
-    : chunks_(chunks), queue_(queue), seed_(static_cast<uint32_t>(system_random()->u64()) | 2U) {}
+FileReader::FileReader(ChunkWriter& chunks, EventQueue& queue, Application* application)
+    : chunks_(chunks),
+      queue_(queue),
+      application_(application),
+      seed_(static_cast<uint32_t>(system_random()->u64()) | 2U) {}
 
 uint64_t FileReader::fast_hash(ByteView bytes) const { return std::max<uint64_t>(page_hash(seed_, bytes).value, 1); }
 
@@ -39,12 +45,18 @@ FileReader::Remembered FileReader::recall(const Source& source) const {
   return before;
 }
 
+bool FileReader::is_open_as_store(const Source& source) const {
+  return application_ && source.is_open && !source.is_named_as_log &&
+         source.stamp.size_bytes <= kStoreReadWholeBytesMax &&
+         application_->may_overwrite(path_of_descriptor(source.file));
+}
+
 Result<bool> FileReader::presumes_append(const Source& source, Remembered& before) const {
   const auto earlier = presumed_.find(source.path);
   const bool is_due = earlier != presumed_.end() && steady_ms() >= earlier->second.due_ms;
   const size_t count = before.size_bytes / kChunkBytes;
   if (source.reads_all || is_due || before.was_overwritten || before.size_bytes < kPresumedFromBytes ||
-      source.stamp.size_bytes <= before.size_bytes || before.fast_hashes.size() < count)
+      source.stamp.size_bytes <= before.size_bytes || before.fast_hashes.size() < count || is_open_as_store(source))
     return false;
   size_t alike = 0;
   before.is_text = true;

@@ -3,6 +3,7 @@
 //
 // inotify does not tell where a file was written. A file of over 8 MB that has grown is *presumed* to be appended to if
 // its first and last chunks are the same, and it is a log or has only grown so far. A whole reading follows later.
+// Up to 128 MB there is no such presumption while the application has the file open as a store.
 //
 // Thread rule: one thread.
 #pragma once
@@ -13,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "files/application.h"
 #include "files/chunk_writer.h"
 #include "files/place.h"
 
@@ -42,7 +44,7 @@ class FileReader {
     bool only_grows() const;
   };
 
-  FileReader(ChunkWriter& chunks, EventQueue& queue);
+  FileReader(ChunkWriter& chunks, EventQueue& queue, Application* application);
 
   Result<Reading> read(const Source& source);
   // Stores the next few megabytes of a growing file.
@@ -78,6 +80,7 @@ class FileReader {
   };
 
   Remembered recall(const Source& source) const;
+  bool is_open_as_store(const Source& source) const;
   Result<bool> presumes_append(const Source& source, Remembered& before) const;
   Result<Remembered> read_from(const Source& source, const Remembered& before, size_t kept_chunks, bool may_spool);
   Status add_chunk(ByteView chunk, const Remembered& before, Remembered& next, bool may_spool);
@@ -86,7 +89,8 @@ class FileReader {
 
   ChunkWriter& chunks_;
   EventQueue& queue_;
-  const uint32_t seed_;  // strangers choose the bytes
+  Application* const application_;  // may be null
+  const uint32_t seed_;             // strangers choose the bytes
   std::map<std::string, Remembered> files_;
   std::map<std::string, Presumed> presumed_;
 };

@@ -13,6 +13,7 @@
 #include "db/files/companion_owners.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "files/archive.h"
 #include "sqlite/file_name.h"
 
@@ -37,7 +38,22 @@ bool has_sqlite_header(ByteView first_bytes) {
          std::ranges::equal(first_bytes.first(kSqliteMagic.size()), as_bytes(kSqliteMagic));
 }
 
-bool is_git_lock(const std::string& path) { return path.ends_with(".lock") && path.find(".git/") != std::string::npos; }
+// A checkout may be named NAME.git like a bare repository, and have files such as Cargo.lock. So only the names and
+// folders that Git itself locks count there (gitrepository-layout(5)).
+bool is_git_lock(const std::string& path) {
+  if (!path.ends_with(".lock")) return false;
+  if (path.starts_with(".git/") || path.find("/.git/") != std::string::npos) return true;
+  constexpr std::string_view kBare = ".git/";
+  constexpr std::string_view kLocked[] = {"config.",  "gc.",   "index.", "packed-refs.", "shallow.",  "info/",
+                                          "objects/", "logs/", "refs/",  "reftable/",    "worktrees/"};
+  for (size_t at = path.find(kBare); at != std::string::npos; at = path.find(kBare, at + 1)) {
+    const std::string_view rest = std::string_view(path).substr(at + kBare.size());
+    if (rest.ends_with("HEAD.lock") ||
+        std::ranges::any_of(kLocked, [&](auto start) { return rest.starts_with(start); }))
+      return true;
+  }
+  return false;
+}
 
 bool is_sqlite_database(const std::string& path) {
   struct stat info = {};
@@ -65,6 +81,7 @@ FileTree::FileTree(const std::vector<FilesOptions::Directory>& directories, Data
                    std::string temporary_name)
     : databases_(std::move(databases)),
       is_archive_apart_(has_archive_apart(databases_.data_dir)),
+      archives_meta_(meta_directory(databases_.data_dir, kArchiveName)),
       temporary_name_(std::move(temporary_name)) {
   for (const auto& [path, excluded, own] : directories) {
     const std::string key = roots_.empty() ? kFirstRoot : "@" + path.substr(path.rfind('/') + 1);
@@ -103,7 +120,7 @@ std::string FileTree::restore_place(const Root& root) const {
 }
 
 bool FileTree::has_nodes_files(const Root& root) const {
-  return is_inside(databases_.data_dir, root.path) ||
+  return is_inside(archives_meta_, root.path) ||
          (!is_archive_apart_ && !databases_.directory.empty() && is_inside(databases_.directory, root.path));
 }
 

@@ -113,6 +113,7 @@ class FileTree {
   std::vector<Root> roots_;
   DatabasePlace databases_;
   bool is_archive_apart_;
+  std::string archives_meta_;  // which has its log
   std::string temporary_name_;
   std::vector<std::string> read_only_;
   std::set<std::string> outward_links_;

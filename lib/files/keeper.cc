@@ -297,7 +297,11 @@ Result<bool> Keeper::is_foreign(Archive& archive, const std::string& path, const
 bool Keeper::is_round_due() {
   const bool is_sync = is_sync_waiting();
   const bool is_awaited = is_sync || request_.responses != stored_.responses;
-  mapped_.look(is_awaited, is_sync);
+  // A program gives a new file its size, and then maps it.
+  const auto is_new_and_open = [this](const auto& change) {
+    return change.second.is_open && !change.second.is_skipped && !known_.contains(change.first);
+  };
+  mapped_.look(is_awaited, is_sync || (is_awaited && std::ranges::any_of(changes_.all(), is_new_and_open)));
   recorder_.owe_presumed(request_.scans != stored_.scans);
   if (is_sync || (is_awaited && changes_.unwatched_directories().size() <= kScannedForResponseMax))
     changes_.owe_unwatched_directories();

@@ -20,10 +20,10 @@ bool is_shared_memory(const std::string& path) {
 
 }  // namespace
 
-void MappedFiles::look(bool is_awaited, bool is_for_sync) {
+void MappedFiles::look(bool is_awaited, bool in_any_case) {
   const int64_t pause_ms =
       is_awaited ? cost_us_ * kAwaitedLookShare / 1000 : std::max(kMappingsEveryMs, cost_us_ * kIdleLookShare / 1000);
-  if (!application_ || (!is_for_sync && steady_ms() < looked_ms_ + pause_ms)) return;
+  if (!application_ || (!in_any_case && steady_ms() < looked_ms_ + pause_ms)) return;
   const std::clock_t began = std::clock();
   const std::set<std::string> files = application_->mapped_files();
   all_.clear();

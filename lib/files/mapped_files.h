@@ -18,8 +18,8 @@ class MappedFiles {
   // Without an application there are none.
   MappedFiles(FileTree& tree, Application* application) : tree_(tree), application_(application) {}
 
-  // Looks at the application's mappings, as often as a small share of a processor allows.
-  void look(bool is_awaited, bool is_for_sync);
+  // Looks at the application's mappings, as often as a small share of a processor allows, or in any case.
+  void look(bool is_awaited, bool in_any_case);
   const std::set<std::string>& paths(bool is_for_sync = false) const { return is_for_sync ? all_ : small_; }
   // One of the large ones; empty: there is none.
   const std::string& too_large() const { return too_large_; }

@@ -20,6 +20,7 @@ Recorder::Recorder(const KeeperParts& parts, const KeeperSettings& settings, uin
       writer_(writer),
       bytes_max_(settings.files.bytes_max),
       chunks_(parts.queue, settings.databases.data_dir),
+      reader_(chunks_, parts.queue, application),
       settling_(application, static_cast<int64_t>(settings.files.pause_max_ms)) {}
 
 void Recorder::forget_archive() {

@@ -69,7 +69,7 @@ class Recorder {
   const uint64_t writer_;
   const uint64_t bytes_max_;
   ChunkWriter chunks_;
-  FileReader reader_{chunks_, parts_.queue};
+  FileReader reader_;
   Copier copier_{parts_, reader_, bytes_max_};
   Settling settling_;
   ArchiverWatch archiver_{parts_};

@@ -2,6 +2,7 @@
 
 #include "backup/bootstrap/bootstrap.h"
 #include "backup/bootstrap/environment_name.h"
+#include "backup/bootstrap/local_data.h"
 #include "backup/lease/bucket.h"
 #include "backup/service/backup_service.h"
 #include "changes/feed_service.h"
@@ -59,7 +60,9 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
     services->feeds_ = std::make_unique<changes::FeedService>(environment.runtime, options.changes);
   secured.feeds = services->feeds_.get();
   TRY(bootstrap(secured, options, start));
-  services->node_ = TRY(Node::create(secured, options, settings.predecessor_max));
+  // The start has compared all guessed files with the backup, and the node now knows those that are databases there.
+  services->node_ =
+      TRY(Node::create(secured, without_doubtful_guesses(secured.files, options), settings.predecessor_max));
   if (services->feeds_) services->feeds_->attach(services->node());
   services->security_->announce();
   services->web_ = TRY(WebService::create(services->node(), settings.importer, settings.run_command));

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import ctypes
 import mmap
 import os
 import random
@@ -11,6 +12,7 @@ import sqlite3
 import struct
 import subprocess
 import threading
+import time
 
 from support.case import main
 from support.cluster import primary_of
@@ -27,6 +29,13 @@ ONE_MORE_USER = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 6, 33, 4, 0, -1, 1
 
 def run(script, directory):
     subprocess.run(["sh", "-ec", script], cwd=directory, check=True)
+
+
+def kernel_knows_as_synced(file):
+    """By cachestat(2). A file in memory is never synced."""
+    whole_file, pages = (ctypes.c_uint64 * 2)(), (ctypes.c_uint64 * 5)()
+    is_in_memory = command("stat", "-fc", "%T", file.name).strip() in ("tmpfs", "ramfs")
+    return not is_in_memory and ctypes.CDLL(None).syscall(451, file.fileno(), whole_file, pages, 0) == 0 and pages[0]
 
 
 class Operations(FilesCase):
@@ -102,6 +111,25 @@ class Operations(FilesCase):
             file.write(b"two\n")
             self.until_alike(primary, replica)
         until(lambda: not files_of(primary)["open"])
+
+    def test_a_sync_covers_a_file_that_is_named_as_a_log_if_its_writer_syncs_it(self):
+        primary, _ = self.nodes()
+        with open(primary.files / "orders.log", "ab", buffering=0) as file:
+            began = time.monotonic()
+            while time.monotonic() < began + 2:  # longer than an unsynced file takes to count as a log
+                file.write(b"order\n"), os.fsync(file.fileno())
+                if not kernel_knows_as_synced(file):
+                    self.skipTest("the kernel does not tell whether this file is synced")
+                self.sync(primary)
+                self.assertEqual(self.restored(primary, "orders.log"), self.content(primary, "orders.log"))
+
+    def test_only_gits_own_lock_files_are_left_out(self):
+        primary, _ = self.nodes()
+        run("mkdir -p x.git/.git x.git/web r.git/refs; cd x.git; touch Cargo.lock web/yarn.lock .git/index.lock;"
+            "cd ../r.git; touch HEAD.lock packed-refs.lock refs/main.lock", primary.files)
+        self.sync(primary)
+        self.assertEqual([path for path in self.stored(primary) if path.endswith(".lock")],
+                         ["x.git/Cargo.lock", "x.git/web/yarn.lock"])
 
     def test_a_small_write_to_a_large_file_stores_little(self):
         nodes = primary, replica = self.nodes()

@@ -2,11 +2,14 @@
 
 import contextlib
 import os
+import shutil
 import sqlite3
 import subprocess
+from pathlib import Path
+from unittest import mock
 
 from support.case import main
-from support.files import FilesCase
+from support.files import ARCHIVE, FilesCase
 from support.node import CREATE, LIMIT_S, WAL, insert, new_port, until
 
 
@@ -142,6 +145,18 @@ class Databases(DeployCase):
         replica.until_rows([2])
         self.assertEqual(replica.lost(), [])
 
+    def test_an_upload_beside_it_keeps_its_bytes_at_the_first_start(self):
+        upload = self.plain_file(CREATE, insert(7)).read_bytes()
+        for row, name in enumerate(["first", "second"], 1):
+            directory = self.directory(name, settings="1")
+            (directory / "theirs.db").write_bytes(upload)
+            (directory / "app.db").write_bytes(upload)
+            self.sees(directory, "-on-conflict", "backup", then=f"sqlite3 -cmd '.timeout 60000' app.db '{insert(row)}'")
+            self.assertEqual((directory / "theirs.db").read_bytes(), upload)
+        self.assertEqual(self.command("restore", "-from", self.url, "-all", self.top / "all").returncode, 0)
+        self.assertEqual((self.top / "all/theirs.db").read_bytes(), upload)
+        self.assertEqual(self.rows_in(self.top / "all/app.db"), [1, 2, 7])
+
     def test_it_keeps_its_owner_and_its_private_folder_in_roots_directory(self):
         def rights(top):
             return [(path.stat().st_uid, path.stat().st_mode & 0o777) for path in (top / "db", top / "db/app.db")]
@@ -155,10 +170,55 @@ class Databases(DeployCase):
 
 
 class OwnBackups(DeployCase):
-    def test_an_archive_of_the_nodes_own_files_is_reported(self):
+    def use_for_state(self, path):
+        self.enterContext(mock.patch.dict(os.environ, XDG_STATE_HOME=str(path)))
+
+    def place_of(self, directory):
+        return Path((directory / ".litefs/archive").read_text())
+
+    def test_they_have_no_further_copy_of_the_files(self):
+        directory, photo = self.directory("app"), os.urandom(1000)
+        (directory / "photo").write_bytes(photo)
+        node = self.service(directory)
+        until(lambda: self.ask(node, "backup", "sync").returncode == 0)
+        packed = subprocess.run(["tar", "-chf", "-", "."], cwd=directory, capture_output=True).stdout
+        self.assertEqual(packed.count(photo[:16]), 1)
+
+    def test_a_copy_of_the_directory_gets_an_archive_of_its_own(self):
+        self.sees(first := self.directory("first", settings="old"), then=f"sqlite3 app.db '{CREATE}'")
+        subprocess.run(["cp", "-a", first, copy := self.top / "copy"], check=True)
+        self.sees(first, then="printf new > settings; printf 1 > upload")
+        self.assertEqual(self.sees(copy, then="cat upload; printf newer > settings"), "new1")
+        self.assertNotEqual(self.place_of(copy), self.place_of(first))
+        self.assertEqual(self.sees(self.directory("third")), "newer")
+
+    def test_the_archive_follows_a_renamed_directory_and_goes_after_a_removed_one(self):
+        self.sees(first := self.directory("first", settings="1"))
+        place = self.place_of(first)
+        self.sees(renamed := first.rename(self.top / "renamed"))
+        self.assertEqual(self.place_of(renamed), place)
+        shutil.rmtree(renamed)
+        self.assertEqual((self.sees(self.directory("renamed")), place.exists()), ("1", False))
+
+    def test_a_removed_archive_comes_back_from_the_backup(self):
+        self.sees(first := self.directory("first", settings="old", other="1"))
+        shutil.rmtree(self.place_of(first))
+        self.assertEqual(self.sees(first, then="printf new > settings"), "old")
+        self.assertEqual(self.sees(self.directory("second"), then="cat other"), "new1")
+
+    def test_an_archive_that_has_begun_in_the_directory_stays_there(self):
+        directory = self.directory("app", settings="1")
+        for state in directory / "state", self.top / "state":
+            self.use_for_state(state)
+            self.sees(directory)
+            self.assertEqual([(directory / ARCHIVE).exists(), state.exists()], [True, False])
+
+    def test_without_another_place_an_archive_of_the_nodes_own_files_is_reported(self):
         directory = self.directory("app", upload="1")
         (directory / "backups").mkdir()
+        self.use_for_state(directory)
         node = self.service(directory)
+        node.until_logged("must leave out .litefs*")
         (directory / "photo").write_bytes(os.urandom(300_000))
         until(lambda: self.ask(node, "backup", "sync").returncode == 0)
         self.assertNotIn("warning", self.ask(node, "status").stdout)

@@ -104,6 +104,21 @@ class BusyFiles(FilesCase):
             before = self.stored_count(node)
             until(lambda before=before: node.litefs("sync") and self.stored_count(node) > before)
 
+    def test_a_sync_covers_a_change_in_the_middle_of_a_store_that_has_only_grown(self):
+        node = self.with_files(self.node())
+        (table := node.files / "table").write_bytes(b"line\n" * 1_999_999)
+        node.configure(exec=f"sh -c 'exec 3<> {table}; touch {self.top}/opened; exec sleep infinity'").start()
+        until((self.top / "opened").exists)
+        with open(table, "r+b", buffering=0) as file:
+            for offsets in [], [9_999_995], [5_000_000, 10_000_000]:
+                os.kill(keeper := keeper_of(node), signal.SIGSTOP)
+                for offset in offsets:
+                    os.pwrite(file.fileno(), b"news\n", offset)
+                os.kill(keeper, signal.SIGCONT)
+                self.sync(self.until_ready(node))
+            self.succeeds(node, "files", "restore", "table", self.top / "copy")
+        self.assertTrue((self.top / "copy").read_bytes() == table.read_bytes())
+
     def test_a_pause_ends_with_the_keeper(self):
         node, application = self.counting(max_pause="10s")
         keeper = keeper_of(node)

@@ -318,7 +318,9 @@ class Deployment:
                 raise Violation("transfers are whole, and happen once", f"not on {node.name}")
 
     def rows_set_aside(self):
-        files = [path for node in self.nodes for path in (node.data / "meta").rglob("*.db") if path.is_file()]
+        places = [Path(text.read_text()) for node in self.nodes if (text := node.data / "archive").is_file()]
+        files = [path for top in (*(node.data for node in self.nodes), *places)
+                 for path in (top / "meta").rglob("*.db") if path.is_file()]
         archives = [path for path in files if ARCHIVE in path.parts]
         rows = set().union(*(shell(path, ROWS) or () for path in files if path not in archives))
         if not self.documents:

@@ -102,6 +102,7 @@ def run_inside(libc, function, directory):
             os.makedirs(LIBRARY_CACHE, 0o755, exist_ok=True)
         libc.mount(b"none", LIBRARY_CACHE.encode(), b"tmpfs", 0, b"mode=755")
         os.environ["PATH"] += ":/usr/sbin:/sbin"
+        os.environ["XDG_STATE_HOME"] = os.path.join(directory, "state")
         os.environ["no_proxy"] = "*"
         os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
         # With this, print() writes its newline apart, and a node that shares the log can write in between.

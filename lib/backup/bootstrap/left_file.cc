@@ -9,6 +9,7 @@
 #include "changelog/page_codec.h"
 #include "db/plain/checkpoint_note.h"
 #include "env/birth_time.h"
+#include "env/meta_directories.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -264,7 +265,7 @@ class Examination {
 
 Result<std::vector<std::string>> find_touched_files(FileSystem& files, const Options& options, bool wants_all) {
   std::vector<std::string> names;
-  for (const std::string& entry : TRY(entries_of(files, options.data_dir + "/meta"))) {
+  for (const std::string& entry : TRY(meta_entries(files, options.data_dir))) {
     const std::optional<std::string> name = unescape_database_name(entry);
     if (!name || !options.program.serve.choice.takes(*name)) continue;
     // The database's start reports what is missing or cannot be read.

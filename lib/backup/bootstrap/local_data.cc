@@ -12,6 +12,7 @@
 #include "db/state/control.h"
 #include "db/state/page_hashes.h"
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/wal.h"
@@ -117,6 +118,17 @@ Result<CommittedPages> open_committed_pages(FileSystem& files, const std::string
 
 }  // namespace
 
+Options without_doubtful_guesses(FileSystem& files, Options options) {
+  ServeOptions& serve = options.program.serve;
+  if (serve.choice.found.size() < 2) return options;
+  std::erase_if(serve.choice.found, [&](const std::string& name) {
+    const Result<std::unique_ptr<File>> file = files.open(serve.dir + "/" + name, OpenMode::kReadOnly);
+    const Result<DatabaseHeader> header = file.ok() ? header_of(*file.value()) : file.error();
+    return header.ok() && !header.value().is_wal();
+  });
+  return options;
+}
+
 Result<std::vector<std::string>> entries_of(FileSystem& files, const std::string& directory) {
   if (!TRY(files.exists(directory))) return std::vector<std::string>();
   return files.list(directory);
@@ -130,7 +142,7 @@ Result<bool> has_history(FileSystem& files, const DatabasePaths& paths) {
 }
 
 Result<bool> has_any_history(FileSystem& files, const std::string& data_dir) {
-  for (const std::string& entry : TRY(entries_of(files, data_dir + "/meta"))) {
+  for (const std::string& entry : TRY(meta_entries(files, data_dir))) {
     const std::optional<std::string> name = unescape_database_name(entry);
     if (!name) continue;
     // The node reports what cannot be read.

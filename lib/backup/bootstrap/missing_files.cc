@@ -10,6 +10,7 @@
 #include "backup/bootstrap/local_data.h"
 #include "changelog/change_log.h"
 #include "db/kept/salvaged_files.h"
+#include "env/meta_directories.h"
 #include "env/process.h"
 
 namespace litefs {
@@ -46,7 +47,7 @@ bool is_gone_or_empty(FileSystem& files, const std::string& path) {
 
 Result<std::vector<std::string>> find_missing_files(FileSystem& files, const std::string& data_dir) {
   std::vector<std::string> names;
-  for (const std::string& entry : TRY(entries_of(files, data_dir + "/meta"))) {
+  for (const std::string& entry : TRY(meta_entries(files, data_dir))) {
     const DatabasePaths paths(data_dir, unescape_database_name(entry).value_or(entry));
     if (!is_gone_or_empty(files, paths.database()) || !files.info(paths.control()).ok()) continue;
     // The start completes or undoes a copy, a removal or a rename that was cut off.

@@ -245,6 +245,7 @@ Result<bool> Staging::finish_committed() {
     TRY(remove_with_content(files_, paths.meta()));
     TRY(files_.remove_if_there(DatabasePaths(committed_, name).meta() + kReplacesName));
     TRY(files_.rename(DatabasePaths(committed_, name).meta(), paths.meta()));
+    if (directory_of(paths.meta()) != meta) TRY(files_.sync_directory(directory_of(paths.meta())));
   }
   TRY(files_.sync_directory(meta));
   TRY(files_.remove_if_there(roster_path(options_)));  // of a time without data

@@ -13,6 +13,7 @@
 #include "db/state/shared_pages.h"
 #include "env/data_entries.h"
 #include "env/directory_tree.h"
+#include "env/meta_directories.h"
 
 namespace litefs {
 namespace {
@@ -30,7 +31,7 @@ class KeptFinder {
   KeptFinder(FileSystem& files, const std::string& data_dir) : files_(files), data_dir_(data_dir) {}
 
   Result<std::vector<KeptCopy>> find_all() {
-    for (const std::string& meta : TRY(paths_in(files_, data_dir_ + "/meta"))) {
+    for (const std::string& meta : TRY(meta_folders(files_, data_dir_))) {
       const std::string directory = meta + "/lost", entry = meta.substr(meta.rfind('/') + 1);
       const std::string name = unescape_database_name(entry).value_or(entry);
       TRY(add_states(directory, {.kind = Kind::kLost, .name = name}));
@@ -163,7 +164,8 @@ class KeptFinder {
 void give_kept_ids(const std::string& data_dir, std::vector<KeptCopy>& copies) {
   std::map<std::string, int> uses;
   for (KeptCopy& copy : copies) {
-    copy.id = hex16(page_hash(0, as_bytes(copy.parts.front().substr(data_dir.size()))).value);
+    const std::string& path = copy.parts.front();
+    copy.id = hex16(page_hash(0, as_bytes(path.substr(path.starts_with(data_dir) ? data_dir.size() : 0))).value);
     ++uses[copy.id.substr(0, kKeptIdDigits)];
   }
   for (KeptCopy& copy : copies) {

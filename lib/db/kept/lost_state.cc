@@ -6,6 +6,7 @@
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"
 #include "db/state/shared_pages.h"
+#include "env/meta_directories.h"
 
 namespace litefs {
 namespace {
@@ -159,15 +160,14 @@ Status read_manifests(FileSystem& files, const std::string& directory, LostState
 Result<LostStates> list_lost_states(FileSystem& files, const std::string& data_dir) {
   LostStates out;
   const std::string meta_dir = data_dir + "/meta";
-  Result<std::vector<std::string>> databases = files.list(meta_dir);
+  const Result<std::vector<std::string>> databases = files.list(meta_dir);
   if (!databases.ok() && databases.error().code() == ErrorCode::kNotFound) {
     return Error(ErrorCode::kNotFound, TRY(files.exists(data_dir))
                                            ? data_dir + " is no node's data directory: it has no directory 'meta'"
                                            : "there is no data directory " + data_dir);
   }
-  for (const std::string& name : TRY(std::move(databases))) {
-    TRY(read_manifests(files, meta_dir + "/" + name + "/lost", out));
-  }
+  for (const std::string& folder : TRY(meta_folders(files, data_dir)))
+    TRY(read_manifests(files, folder + "/lost", out));
   std::stable_sort(out.entries.begin(), out.entries.end(), [](const auto& a, const auto& b) {
     if (a.state.database != b.state.database) return a.state.database < b.state.database;
     return a.state.kept_wall_ms < b.state.kept_wall_ms;

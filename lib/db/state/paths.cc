@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {
@@ -32,7 +33,7 @@ DatabasePaths::DatabasePaths(const std::string& data_dir, const std::string& nam
     : name_(name),
       root_(databases_dir(data_dir, name)),
       database_(root_ + "/" + name),
-      meta_(data_dir + "/meta/" + escape_database_name(name)) {}
+      meta_(meta_directory(data_dir, name) + "/" + escape_database_name(name)) {}
 
 std::string escape_database_name(const std::string& name) {
   std::string escaped;

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "db/state/directories.h"
+#include "env/meta_directories.h"
 #include "node/authority/disk.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
@@ -33,9 +34,7 @@ Roster stored_roster(FileSystem& files, const Options& options) {
 }
 
 Result<bool> has_known_databases(FileSystem& files, const Options& options) {
-  const std::string meta = options.data_dir + "/meta";
-  if (!TRY(files.exists(meta))) return false;
-  return !TRY(files.list(meta)).empty();
+  return !TRY(meta_folders(files, options.data_dir)).empty();
 }
 
 std::string advertised_url(const Options& options) {

@@ -16,6 +16,7 @@
 #include "env/sockets_directory.h"
 #include "preload/protocol.h"
 #include "tools/client/node_client.h"
+#include "tools/daemon/archive_place.h"
 
 namespace litefs {
 namespace {
@@ -153,11 +154,13 @@ Status ChosenDirectory::take_placed_archive(const std::string& root) {
 // directory's volume.
 Status ChosenDirectory::keep_archive_apart(const std::string& root) {
   const std::string& data_dir = options_.data_dir;
+  if (options_.program.files.is_on()) TRY(drop_stale_archive_places(files_, data_dir));
   if (has_archive_apart(data_dir)) return take_placed_archive(root);
-  if (!options_.program.files.is_on() || is_data_dir_among_databases(options_)) return {};
-  const bool has_begun =
-      TRY(files_.exists(root + "/" + kArchiveName)) || TRY(files_.exists(DatabasePaths(data_dir, kArchiveName).meta()));
-  if (has_begun || TRY(files_.info(data_dir + "/.")).device != TRY(files_.info(root)).device) return {};
+  if (!options_.program.files.is_on()) return {};
+  if (TRY(files_.exists(root + "/" + kArchiveName)) || TRY(files_.exists(DatabasePaths(data_dir, kArchiveName).meta())))
+    return {};
+  if (is_data_dir_among_databases(options_)) return make_archive_place(files_, options_);
+  if (TRY(files_.info(data_dir + "/.")).device != TRY(files_.info(root)).device) return {};
   TRY(files_.make_directories(data_dir + "/" + kArchiveDirName));
   return files_.sync_directory(data_dir);
 }

@@ -9,6 +9,7 @@
 #include "db/files/companion_owners.h"
 #include "db/kept/former_directories.h"
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "files/survey.h"
 #include "node/cluster/start_checks.h"
 #include "node/core/node_file.h"
@@ -121,7 +122,12 @@ Status DaemonNode::make_keeper() {
       (has_archive_apart(options_.data_dir) && TRY(files_->exists(serve.dir + "/" + kMarkerName)));
   if (serve.choice.finds_by_use && (displaced_from_ || !has_had_archive))
     serve.choice.found = guess_databases(serve.dir, serve.choice);
-  keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
+  if (is_data_dir_among_databases(options_) &&
+      meta_directory(options_.data_dir, kArchiveName) == options_.data_dir + "/meta") {
+    env_.log.info("the node's copy of the files lies among them; a backup of that directory must leave out .litefs*")
+        .kv("directory", serve.dir);
+  }
+  keeper_ = std::make_unique<FilesService>(without_doubtful_guesses(*files_, options_), displaced_from_.has_value());
   env_.keeper = keeper_.get();
   return {};
 }

@@ -1,5 +1,6 @@
 tools_sources += files(
   'application_cgroup.cc',
+  'archive_place.cc',
   'backstop.cc',
   'chosen_directory.cc',
   'cli_config.cc',

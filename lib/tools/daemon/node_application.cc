@@ -1,7 +1,10 @@
 #include "tools/daemon/node_application.h"
 
+#include <fcntl.h>
+
 #include <chrono>
 #include <csignal>
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <vector>
@@ -94,6 +97,20 @@ std::set<std::string> NodeApplication::mapped_files() {
     }
   }
   return paths;
+}
+
+bool NodeApplication::may_overwrite(const std::string& real_path) {
+  namespace fs = std::filesystem;
+  for (const ListedProcess& process : processes_of_application()) {
+    std::error_code ended, closed;
+    for (fs::directory_iterator at(process.directory + "/fd", ended), end; !ended && at != end; at.increment(ended)) {
+      if (fs::read_symlink(at->path(), closed) != real_path) continue;
+      std::ifstream info(process.directory + "/fdinfo/" + at->path().filename().string());
+      for (std::string word; info >> word && word != "flags:";) continue;
+      if (int flags = 0; info >> std::oct >> flags && (flags & (O_ACCMODE | O_APPEND)) == O_RDWR) return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace litefs

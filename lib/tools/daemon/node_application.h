@@ -22,6 +22,7 @@ class NodeApplication final : public Application {
   bool pause(int64_t max_ms) override;
   void resume() override;
   std::set<std::string> mapped_files() override;
+  bool may_overwrite(const std::string& real_path) override;
 
  private:
   std::promise<void> pause_;  // replacing it wakes the thread

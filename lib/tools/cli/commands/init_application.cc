@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <sstream>
 
+#include "backup/bootstrap/local_data.h"
 #include "base/text.h"
 #include "base/text_table.h"
 #include "base/unit_text.h"
@@ -59,7 +60,8 @@ UnitUser unit_user_of(uid_t uid, gid_t file_gid) {
 Result<DirectorySurvey> survey_application(Options options) {
   ServeOptions& serve = options.program.serve;
   if (serve.choice.finds_by_use) serve.choice.found = guess_databases(serve.dir, serve.choice);
-  return survey_directories(options.program.files, database_place_of(options));
+  return survey_directories(options.program.files,
+                            database_place_of(without_doubtful_guesses(*posix_file_system(), options)));
 }
 
 std::string survey_text(const Options& options, const DirectorySurvey& survey) {
