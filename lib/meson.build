@@ -53,6 +53,8 @@ subdir('services')
 subdir('serve')
 subdir('embed')
 subdir('import')
+subdir('history')
+subdir('operations')
 
 # Each room becomes NAME_dep.
 foreach name, room : rooms

@@ -5,17 +5,17 @@ vfs_sources = files(
 # They define the function that the public header would inline.
 vfs_args = room_args + ['-DLITEFS_NO_SQLITE_CHECK']
 vfs_lib = static_library('litefs-vfs', vfs_sources,
-  dependencies: [import_dep, sqlite_library_dep, precompiled['roles']], include_directories: [lib_inc, top_inc],
+  dependencies: [import_dep, operations_dep, sqlite_library_dep, precompiled['roles']], include_directories: [lib_inc, top_inc],
   cpp_args: vfs_args, override_options: unit_options[vfs_sources.length()], pic: true)
 library_parts += vfs_lib
-vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, sqlite_dep],
+vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, operations_dep, sqlite_dep],
   include_directories: [public_inc, top_inc])
 
 # nodelete: its threads run on where SQLite lets go of it after an error.
 litefs_extension = shared_module('litefs_vfs',
   sql_sources + import_sources + vfs_sources + files('extension.cc', 'uri_names.cc'),
   name_prefix: '',
-  dependencies: [embed_dep, sqlite_headers_dep, precompiled['roles']],
+  dependencies: [operations_dep, sqlite_headers_dep, precompiled['roles']],
   include_directories: [lib_inc, top_inc],
   cpp_args: vfs_args + ['-DLITEFS_SQLITE_EXTENSION'],
   link_args: ['-Wl,-z,nodelete', '-Wl,--version-script=' + (meson.current_source_dir() / 'extension.map')],

@@ -11,6 +11,7 @@
 #include "env/per_process.h"
 #include "import/upload_import.h"
 #include "litefs/litefs.h"
+#include "operations/embedded/jobs.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
 #include "vfs/file.h"
@@ -409,7 +410,8 @@ int bind(Registration& one, litefs_node& node) REQUIRES(one.mutex) {
     return code;
   vfs.root.set(access.root());
   one.bindings.emplace(&vfs, std::make_shared<Binding>(node));
-  access.importer().set([&access](const ImportJob& job) { return import_upload(access, job); });
+  access.importer().set([&access](const ImportJob& job) { return import_upload(access, job); },
+                        [&access](const OperationJob& job) { return run_embedded_job(access, job); });
   node.set_before_close([&node]() -> Status {
     if (unregister_node(&node) == SQLITE_OK) return {};
     return Error(ErrorCode::kBusy, "SQLite connections are open by the VFS; close them first");

@@ -187,6 +187,14 @@ std::string litefs_node::message() {
   return message_;
 }
 
+int litefs::call_with_node(litefs_node* node, const std::function<Status(NodeAccess&)>& work) {
+  return call(node, std::cref(work));
+}
+
+int litefs::c_result_of(ErrorCode code) { return result_of(code); }
+
+Status litefs::hand_out_text(const std::string& text, char** out) { return hand_out(text, out); }
+
 extern "C" {
 
 const char* litefs_result_text(int result) {

@@ -47,3 +47,13 @@ struct litefs_node final : private litefs::NodeListener {
   std::function<litefs::Status()> before_close_ GUARDED_BY(mutex_);
   std::unique_ptr<litefs::NodeAccess> access_;
 };
+
+namespace litefs {
+
+// For the C functions of other rooms. It runs `work`, and makes a result and a message of its error or exception.
+int call_with_node(litefs_node* node, const std::function<Status(NodeAccess&)>& work);
+int c_result_of(ErrorCode code);
+// A copy for litefs_free().
+Status hand_out_text(const std::string& text, char** out);
+
+}  // namespace litefs

@@ -27,6 +27,7 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   NodeEnvironment environment{self->files_, *self->clock_, *self->random_, system_runtime(), log, context.metrics};
   environment.witness = context.witness;
   NodeServices::Settings settings{.importer = context.importer, .has_log = context.has_log};
+  settings.run_operation = context.run_operation;
   if (cancel_in_use()) settings.is_cancelled = is_wait_cancelled;
   self->services_ = TRY(NodeServices::create(environment, options, settings));
   self->node_ = &self->services_->node();

@@ -38,6 +38,7 @@ class EmbeddedNode final : public NodeCalls, private FrontEnd {
     std::function<Result<OtherProcesses>()> taken{};
     DeathWitness* witness = nullptr;  // outlives the node
     bool has_log = true;
+    OperationRunner run_operation{};
   };
   static Result<std::unique_ptr<EmbeddedNode>> open(const Options& options, const Log& log, NodeListener& listener,
                                                     const StartContext& context);

@@ -13,9 +13,15 @@ ImporterSlot::Suspension::~Suspension() {
   --slot_.suspensions_;
 }
 
-void ImporterSlot::set(Importer importer) {
+void ImporterSlot::set(Importer importer, OperationRunner runner) {
   MutexLock lock(mutex_);
   importer_ = std::move(importer);
+  runner_ = std::move(runner);
+}
+
+bool ImporterSlot::is_set() {
+  MutexLock lock(mutex_);
+  return importer_ != nullptr;
 }
 
 bool ImporterSlot::is_suspended() {
@@ -23,24 +29,31 @@ bool ImporterSlot::is_suspended() {
   return suspensions_ > 0;
 }
 
-Status ImporterSlot::run(const ImportJob& job) {
-  Importer importer;
+template <class Runner, class Job>
+std::invoke_result_t<Runner, Job> ImporterSlot::run_by(Runner ImporterSlot::*member, const Job& job) {
+  Runner runner;
   {
     MutexLock lock(mutex_);
     if (suspensions_ > 0) return Error(ErrorCode::kBusy, "the application is closing its node");
     if (!importer_) {
       return Error(
           ErrorCode::kUnsupported,
-          "the process that runs this node has not registered the VFS; use 'litefs import -data DIR' on its machine");
+          "the process that runs this node has not registered the VFS; run 'litefs' on its machine, with -data");
     }
-    importer = importer_;
+    runner = this->*member;
     ++running_;
   }
-  Status imported = importer({job.file, job.name, [&] { return job.is_cancelled() || is_suspended(); }});
+  Job watched = job;
+  watched.is_cancelled = [&] { return job.is_cancelled() || is_suspended(); };
+  auto done = runner(watched);
   MutexLock lock(mutex_);
   --running_;
   ended_.notify_all();
-  return imported;
+  return done;
 }
+
+Status ImporterSlot::run(const ImportJob& job) { return run_by(&ImporterSlot::importer_, job); }
+
+Result<std::string> ImporterSlot::run(const OperationJob& job) { return run_by(&ImporterSlot::runner_, job); }
 
 }  // namespace litefs

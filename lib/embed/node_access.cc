@@ -167,6 +167,7 @@ Status NodeAccess::become_owner() {
   EmbeddedNode::StartContext context{files_, metrics_, [this](const ImportJob& job) { return importer_.run(job); }};
   context.witness = witness_.get();
   context.has_log = has_log_;
+  context.run_operation = [this](const OperationJob& job) { return importer_.run(job); };
   context.taken = [&]() -> Result<EmbeddedNode::OtherProcesses> {
     // An owner that ends in order removes its socket, and a mount removes that of a previous owner. So a socket that is
     // there was left by an owner that was killed.

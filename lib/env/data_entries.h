@@ -79,7 +79,7 @@ inline constexpr DataEntry kDataEntries[] = {
     {"timeline", DataEntry::kScratch, "lib/node/incidents/timeline_file.h", "JSON: the cluster's last events"},
     {"reserve", DataEntry::kScratch, "lib/db/state/reserve.h", "space that the node frees on a full disk"},
     {"restoring", DataEntry::kScratch, "lib/backup/bootstrap/staging.h", "a restore that does not count yet"},
-    {"import", DataEntry::kScratch, "lib/tools/transfer/import.h", "temporary files of `litefs import`"},
+    {"import", DataEntry::kScratch, "lib/operations/transfer/import.h", "temporary files of `litefs import`"},
     {"transfer", DataEntry::kScratch, "lib/web/transfers.h", "temporary files of imports and exports over HTTP"},
     {"litefs-preload.so", DataEntry::kScratch, "lib/tools/daemon/preload.h", "the preloaded library"},
     {"mount", DataEntry::kScratch, "lib/preload/protocol.h", "a link to a mount that forwards writes"},

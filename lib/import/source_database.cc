@@ -3,8 +3,10 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <future>
 
 #include "base/error_cause.h"
+#include "env/quiet_signals.h"
 #include "rows/sql_statement.h"
 #include "sql/sqlite_api.h"
 
@@ -139,6 +141,22 @@ Status SourceDatabase::judge(const Findings& findings) const {
   std::replace(first.begin(), first.end(), '\n', ' ');
   return bad_import(ErrorCode::kCorrupt,
                     shown_name_ + " is damaged: " + first + (found.size() > 1 ? ", and more" : ""));
+}
+
+// The check of a large file takes minutes, and SQLite may have no progress handler. So another thread runs it.
+Result<std::string> SourceDatabase::check_while(const std::function<Status()>& go_on, bool excuses_keys) {
+  constexpr std::chrono::milliseconds kLookEvery{50};
+  Status asked;
+  std::future<Result<std::string>> checked = [&] {
+    const QuietSignals quiet;
+    return std::async(std::launch::async, [this, excuses_keys] { return check(excuses_keys); });
+  }();
+  while (checked.wait_for(kLookEvery) == std::future_status::timeout) {
+    if (asked.ok()) asked = go_on();
+    if (!asked.ok()) sqlite3_interrupt(connection_->handle());
+  }
+  TRY(asked.ok() ? go_on() : asked);
+  return checked.get();
 }
 
 }  // namespace litefs

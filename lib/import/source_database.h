@@ -2,6 +2,7 @@
 // makes of it. Thread rule: one thread at a time.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -25,6 +26,8 @@ class SourceDatabase {
   // functions, it checks the b-trees that this SQLite can find, and answers a warning. Empty: all is checked.
   // `excuses_keys`: the same holds for wrong keys in indexes with an expression or a collation.
   Result<std::string> check(bool excuses_keys = false);
+  // The same, until `go_on` fails. That is asked several times a second.
+  Result<std::string> check_while(const std::function<Status()>& go_on, bool excuses_keys = false);
 
   // After check(): whether it has passed over something that may be damage.
   bool may_be_damaged() const { return !schema_complaint_.empty() || has_doubtful_index_; }

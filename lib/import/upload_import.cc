@@ -1,30 +1,16 @@
 #include "import/upload_import.h"
 
-#include <future>
 #include <thread>
 
 #include "import/vfs_destination.h"
 #include "node/database_catalog.h"
 #include "node/node.h"
-#include "sql/sqlite_api.h"
 
 namespace litefs {
 namespace {
 
-constexpr std::chrono::milliseconds kCancelLookEvery{50};
-
 Status check_cancelled(const ImportJob& job) {
   return job.is_cancelled() ? Status(Error(ErrorCode::kCancelled, "interrupted")) : Status();
-}
-
-// The check of a large file takes minutes, and SQLite may have no progress handler. So another thread interrupts it.
-Result<std::string> check_until_cancelled(SourceDatabase& source, const ImportJob& job) {
-  std::future<Result<std::string>> checked = std::async(std::launch::async, [&] { return source.check(); });
-  while (checked.wait_for(kCancelLookEvery) == std::future_status::timeout) {
-    if (job.is_cancelled()) sqlite3_interrupt(source.connection().handle());
-  }
-  TRY(check_cancelled(job));
-  return checked.get();
 }
 
 Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) {
@@ -46,7 +32,7 @@ Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) 
   // The file is the node's own copy, so SQLite may write beside it, as it does to read one in WAL mode.
   const std::unique_ptr<SourceDatabase> source =
       TRY(SourceDatabase::open(access.files(), job.file, SqliteConnection::Mode::kReadWrite, job.file));
-  const std::string warning = TRY(check_until_cancelled(*source, job));
+  const std::string warning = TRY(source->check_while([&] { return check_cancelled(job); }));
   if (!warning.empty()) access.log().warning("an import is checked only in part").kv("detail", warning);
   TRY(import_into(target, *source, options));
   return {};

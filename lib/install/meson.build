@@ -1,5 +1,6 @@
 # What other builds find the installed library by: its headers, the pkg-config file and the CMake package.
-install_headers('../include/litefs/litefs.h', '../include/litefs/litefs.hpp', subdir: 'litefs')
+install_headers('../include/litefs/litefs.h', '../include/litefs/litefs.hpp',
+  '../include/litefs/operations.h', subdir: 'litefs')
 
 # Of libuv, only the package libuv-static knows the archive's name: libuv_a.a before 1.45, and libuv.a since.
 has_uv_static = uv_dep.type_name() == 'pkgconfig' and dependency('libuv-static', version: uv_dep.version(),

@@ -11,7 +11,7 @@ namespace litefs {
 namespace {
 
 void reply_to(Stream& program, const Result<std::string>& answer) {
-  program.write(as_bytes(answer.ok() ? kLocalOk + answer.value() : local_error(answer.error())));
+  program.write(as_bytes(answer.ok() ? kLocalOk + answer.value() : local_refusal(answer.error())));
   program.finish();
 }
 

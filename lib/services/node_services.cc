@@ -65,7 +65,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
       TRY(Node::create(secured, without_doubtful_guesses(secured.files, options), settings.predecessor_max));
   if (services->feeds_) services->feeds_->attach(services->node());
   services->security_->announce();
-  services->web_ = TRY(WebService::create(services->node(), settings.importer, settings.run_command));
+  services->web_ = TRY(WebService::create(services->node(), settings.importer, settings.run_operation));
   if (has_proxy) settings.before_proxy();
   if (has_proxy) services->proxy_ = TRY(settings.make_proxy(services->node()));
   return services;

@@ -19,8 +19,8 @@
 
 #include "node/node.h"
 #include "tls/security.h"
-#include "web/command_runner.h"
 #include "web/importer.h"
+#include "web/operation_runner.h"
 
 namespace litefs {
 
@@ -36,8 +36,8 @@ class FeedService;
 class NodeServices {
  public:
   struct Settings {
-    Importer importer;            // for POST /import
-    CommandRunner run_command{};  // for the routes of web/kept_api.h
+    Importer importer;                // for POST /import
+    OperationRunner run_operation{};  // for the routes of web/kept_api.h
     // Proxy::create, which is no part of the library. Null: the keys below `proxy` have no effect.
     Result<std::unique_ptr<Proxy>> (*make_proxy)(Node& node) = nullptr;
     // How long a predecessor that was killed may keep the data directory and the port.

@@ -67,6 +67,11 @@ Result<bool> sqlite_takes_threads() {
 
 SqliteConnection::~SqliteConnection() { sqlite3_close(db_); }
 
+void SqliteConnection::ignore_triggers_and_foreign_keys() {
+  for (const int option : {SQLITE_DBCONFIG_ENABLE_TRIGGER, SQLITE_DBCONFIG_ENABLE_FKEY})
+    sqlite3_db_config(db_, option, 0, nullptr);
+}
+
 Error SqliteConnection::error(int code) const {
   std::string text = db_ ? sqlite3_errmsg(db_) : sqlite3_errstr(code);
   return Error(code_of(code), path_ + ": " + text + " (" + std::to_string(code) + ")",

@@ -40,6 +40,9 @@ class SqliteConnection {
   // done, and its error ends the copy.
   Status copy_to(const std::string& path, const std::function<Status(uint64_t pages)>& go_on);
 
+  // From here on statements fire no triggers, and foreign keys are neither checked nor acted on.
+  void ignore_triggers_and_foreign_keys();
+
   // What SQLite says about its last call, which answered `code`.
   Error error(int code) const;
   const std::string& path() const { return path_; }

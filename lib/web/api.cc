@@ -123,7 +123,7 @@ const Api::Route Api::kRoutes[] = {
      [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
 };
 
-Api::Api(Node& node, WebThreads& threads, Importer importer, CommandRunner runner, TokenLedger tokens)
+Api::Api(Node& node, WebThreads& threads, Importer importer, OperationRunner runner, TokenLedger tokens)
     : node_(node),
       threads_(threads),
       access_(node, threads, std::move(tokens)),

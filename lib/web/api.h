@@ -17,7 +17,7 @@ namespace litefs {
 
 class Api {
  public:
-  Api(Node& node, WebThreads& threads, Importer importer, CommandRunner runner, TokenLedger tokens);
+  Api(Node& node, WebThreads& threads, Importer importer, OperationRunner runner, TokenLedger tokens);
 
   void serve(const HttpExchangePtr& exchange);
   TokenKeeper& tokens() { return access_.tokens(); }

@@ -1,5 +1,6 @@
 #include "web/kept_api.h"
 
+#include "base/error_cause.h"
 #include "base/file_choice.h"
 #include "config/values.h"
 #include "db/kept/kept_copies.h"
@@ -23,36 +24,41 @@ Result<std::string> required_word(HttpExchange& exchange, const std::string& nam
   return word;
 }
 
-Status pass_word_on(HttpExchange& exchange, const std::string& name, CommandJob& job) {
-  if (std::string word = TRY(optional_word(exchange, name)); !word.empty()) job.words.push_back(std::move(word));
-  return {};
+Result<bool> switch_named(HttpExchange& exchange, const std::string& name) {
+  return TRY(parameter(exchange, name, parse_bool)).value_or(false);
 }
 
-Status pass_switch_on(HttpExchange& exchange, const std::string& name, CommandJob& job) {
-  if (TRY(parameter(exchange, name, parse_bool)).value_or(false)) job.command.push_back("-" + name);
-  return {};
+// respond_error() answers kDiverged with 409, which stands for a refusal that has no status of its own.
+Error for_client(const Error& error) {
+  if (error.cause() == ErrorCause::kBadImport) return {ErrorCode::kInvalid, error.message()};
+  const ErrorCode code = error.code();
+  const bool is_conflict = code == ErrorCode::kExists || code == ErrorCode::kCorrupt || code == ErrorCode::kUnsupported;
+  return is_conflict ? Error(ErrorCode::kDiverged, error.message()) : error;
 }
 
 }  // namespace
 
-Status KeptApi::list(const HttpExchangePtr& exchange) { return answer_with(exchange, {{"kept", "list"}}); }
+Status KeptApi::list(const HttpExchangePtr& exchange) {
+  return answer_with(exchange, [this]() -> Result<std::string> {
+    return kept_copies_json(TRY(list_kept_copies(node_.environment().files, node_.options().data_dir)));
+  });
+}
 
 Status KeptApi::export_copy(const HttpExchangePtr& exchange, Audience audience) {
-  TRY(check_has_runner());
   const std::string id = TRY(required_word(*exchange, "id"));
   const auto write = [this, id, audience](const std::string& file, const auto& is_cancelled) -> Status {
     if (audience == Audience::kReaders) TRY(check_has_no_files(id));
-    TRY(run_on_worker({{"kept", "export"}, {id, file}, is_cancelled}));
+    TRY(run_on_worker({.kind = Kind::kExportKept, .ids = {id}, .file = file, .is_cancelled = is_cancelled}));
     return {};
   };
   return transfers_.begin_download(exchange, id, write);
 }
 
-// Runs on a worker. A refusal is answered like a command that fails.
+// Runs on a worker. A refusal is answered with 409.
 Status KeptApi::check_has_no_files(const std::string& id) const {
   const std::vector<KeptCopy> copies = TRY(list_kept_copies(node_.environment().files, node_.options().data_dir));
   const Result<KeptCopy> copy = find_kept_copy(copies, id);
-  if (!copy.ok()) return Error(ErrorCode::kDiverged, copy.error().message());
+  if (!copy.ok()) return copy.error();
   const std::string& name = copy.value().name;  // empty: its manifest cannot be read
   if (copy.value().kind != KeptCopy::Kind::kFiles && !name.empty() && !name.starts_with(kArchiveName)) return {};
   return Error(ErrorCode::kDiverged, kFilesNeedAdmin);
@@ -60,65 +66,61 @@ Status KeptApi::check_has_no_files(const std::string& id) const {
 
 Status KeptApi::restore(const HttpExchangePtr& exchange) {
   const std::string id = TRY(required_word(*exchange, "id"));
-  CommandJob job{{"kept", "restore"}, {id}};
-  TRY(pass_word_on(*exchange, "name", job));
-  return answer_with(exchange, std::move(job));
+  return run(exchange, {.kind = Kind::kRestoreKept, .name = TRY(optional_word(*exchange, "name")), .ids = {id}});
 }
 
 Status KeptApi::import_keeping(const HttpExchangePtr& exchange, bool has_condition) {
-  TRY(check_has_runner());
-  const std::string flag = has_condition ? "-after=" + TRY(required_word(*exchange, "after")) : "-keep";
-  return transfers_.begin_import(exchange, [this, flag](const ImportJob& job) -> Status {
-    const Result<std::string> done = run_on_worker({{"import", flag}, {job.file, job.name}, job.is_cancelled});
+  const std::string after = has_condition ? TRY(required_word(*exchange, "after")) : "";
+  return transfers_.begin_import(exchange, [this, after](const ImportJob& job) -> Status {
+    const Result<std::string> done = run_on_worker(
+        {.name = job.name, .file = job.file, .keeps_present = true, .after = after, .is_cancelled = job.is_cancelled});
     return done.ok() ? Status() : Error(done.error().code(), import_failure(done.error(), job).message());
   });
 }
 
 Status KeptApi::remove(const HttpExchangePtr& exchange) {
   const std::string ids = TRY(required_word(*exchange, "id"));
-  CommandJob job{{"kept", "remove"}};
-  for (const std::string_view id : split_list(ids, ',')) job.words.emplace_back(id);
-  return answer_with(exchange, std::move(job));
+  OperationJob job{.kind = Kind::kRemoveKept};
+  for (const std::string_view id : split_list(ids, ',')) job.ids.emplace_back(id);
+  if (job.ids.empty()) return Error(ErrorCode::kInvalid, "id required");
+  return run(exchange, std::move(job));
 }
 
 Status KeptApi::delete_database(const HttpExchangePtr& exchange) {
   const std::string name = TRY(required_word(*exchange, "name"));
-  CommandJob job{{"delete"}, {name}};
-  TRY(pass_switch_on(*exchange, "force", job));
-  return answer_with(exchange, std::move(job));
+  const bool force = TRY(switch_named(*exchange, "force"));
+  return run(exchange, {.kind = Kind::kDelete, .name = name, .force = force});
 }
 
 Status KeptApi::undelete(const HttpExchangePtr& exchange) {
-  if (!TRY(parameter(*exchange, "all", parse_bool)).value_or(false)) TRY(required_word(*exchange, "name"));
-  CommandJob job{{"undelete"}};
-  for (const char* name : {"all", "force"}) TRY(pass_switch_on(*exchange, name, job));
-  for (const char* name : {"name", "id"}) TRY(pass_word_on(*exchange, name, job));
-  return answer_with(exchange, std::move(job));
+  const bool is_of_all = TRY(switch_named(*exchange, "all"));
+  OperationJob job{.kind = Kind::kUndelete};
+  job.name = TRY((is_of_all ? optional_word : required_word)(*exchange, "name"));
+  job.force = TRY(switch_named(*exchange, "force"));
+  if (std::string id = TRY(optional_word(*exchange, "id")); !id.empty()) job.ids = {std::move(id)};
+  if (is_of_all && (!job.name.empty() || !job.ids.empty() || job.force))
+    return Error(ErrorCode::kInvalid, "all: goes with neither name, id nor force");
+  return run(exchange, std::move(job));
 }
 
-Status KeptApi::check_has_runner() const {
-  if (runner_) return {};
-  return Error(ErrorCode::kUnsupported,
-               "this node runs inside an application: run 'litefs' on its machine, with -data");
+Result<std::string> KeptApi::run_on_worker(const OperationJob& job) const {
+  Result<std::string> done = runner_(job);
+  return done.ok() ? done : for_client(done.error());
 }
 
-// respond_error() answers kDiverged with 409.
-Result<std::string> KeptApi::run_on_worker(const CommandJob& job) const {
-  Result<std::string> printed = runner_(job);
-  return printed.ok() ? printed : Error(ErrorCode::kDiverged, printed.error().message());
+// An operation goes on if its client leaves, so that a lost connection does not leave a change half made.
+Status KeptApi::run(const HttpExchangePtr& exchange, OperationJob job) {
+  job.is_cancelled = [this] { return threads_.is_stopping(); };
+  return answer_with(exchange, [this, job = std::move(job)] { return run_on_worker(job); });
 }
 
-// A command goes on if its client leaves, so that a lost connection does not leave a change half made.
-Status KeptApi::answer_with(const HttpExchangePtr& exchange, CommandJob job) {
-  TRY(check_has_runner());
+Status KeptApi::answer_with(const HttpExchangePtr& exchange, std::function<Result<std::string>()> work) {
   if (running_ == kAtOnceMax) return too_many("commands");
   ++running_;
-  job.is_cancelled = [this] { return threads_.is_stopping(); };
-  threads_.work([this, job = std::move(job)] { return run_on_worker(job); },
-                [this, exchange](const Result<std::string>& json) {
-                  --running_;
-                  json.ok() ? exchange->respond(200, kJsonType, json.value()) : respond_error(*exchange, json.error());
-                });
+  threads_.work(std::move(work), [this, exchange](const Result<std::string>& json) {
+    --running_;
+    json.ok() ? exchange->respond(200, kJsonType, json.value()) : respond_error(*exchange, json.error());
+  });
   return {};
 }
 

@@ -1,9 +1,9 @@
-// The routes below /kept, /delete and /undelete. Each runs the command of that name on the node's machine
-// (command_runner.h), so that it does the same with -url as without. A command that fails is answered with 409.
+// The routes below /kept, /delete and /undelete. Each has the operation of that name run on the node's machine
+// (operation_runner.h), so that a command does the same with -url as without.
 // Thread rule: the web loop's thread.
 #pragma once
 
-#include "web/command_runner.h"
+#include "web/operation_runner.h"
 #include "web/report.h"
 #include "web/transfers.h"
 
@@ -11,8 +11,7 @@ namespace litefs {
 
 class KeptApi {
  public:
-  // `runner` is empty in a node that runs inside an application. Then each route answers 501.
-  KeptApi(Node& node, WebThreads& threads, Transfers& transfers, CommandRunner runner)
+  KeptApi(Node& node, WebThreads& threads, Transfers& transfers, OperationRunner runner)
       : node_(node), threads_(threads), transfers_(transfers), runner_(std::move(runner)) {}
 
   Status list(const HttpExchangePtr& exchange);
@@ -25,18 +24,19 @@ class KeptApi {
   Status undelete(const HttpExchangePtr& exchange);
 
  private:
+  using Kind = OperationJob::Kind;
   // Each takes a worker, and needs a second one for its own requests to the node.
   static constexpr size_t kAtOnceMax = 2;
 
-  Status check_has_runner() const;
   Status check_has_no_files(const std::string& id) const;
-  Result<std::string> run_on_worker(const CommandJob& job) const;
-  Status answer_with(const HttpExchangePtr& exchange, CommandJob job);
+  Result<std::string> run_on_worker(const OperationJob& job) const;
+  Status run(const HttpExchangePtr& exchange, OperationJob job);
+  Status answer_with(const HttpExchangePtr& exchange, std::function<Result<std::string>()> work);
 
   Node& node_;
   WebThreads& threads_;
   Transfers& transfers_;
-  const CommandRunner runner_;
+  const OperationRunner runner_;
   size_t running_ = 0;
 };
 

@@ -9,7 +9,7 @@
 namespace litefs {
 
 struct WebService::Parts {
-  Parts(Node& node, Importer importer, CommandRunner runner, TokenLedger tokens)
+  Parts(Node& node, Importer importer, OperationRunner runner, TokenLedger tokens)
       : loop(node.environment().runtime.make_loop(node.environment().log)),
         threads(node.environment().runtime, *loop),
         api(node, threads, std::move(importer), std::move(runner), std::move(tokens)),
@@ -24,7 +24,7 @@ struct WebService::Parts {
   std::unique_ptr<Thread> thread;
 };
 
-Result<std::unique_ptr<WebService>> WebService::create(Node& node, Importer importer, CommandRunner runner) {
+Result<std::unique_ptr<WebService>> WebService::create(Node& node, Importer importer, OperationRunner runner) {
   const std::string& data_dir = node.options().data_dir;
   auto parts = std::make_unique<Parts>(node, std::move(importer), std::move(runner),
                                        TRY(TokenKeeper::load(node.environment().files, data_dir)));

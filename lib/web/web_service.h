@@ -5,8 +5,8 @@
 
 #include <memory>
 
-#include "web/command_runner.h"
 #include "web/importer.h"
+#include "web/operation_runner.h"
 
 namespace litefs {
 
@@ -14,7 +14,7 @@ class Node;
 
 class WebService {
  public:
-  static Result<std::unique_ptr<WebService>> create(Node& node, Importer importer, CommandRunner runner);
+  static Result<std::unique_ptr<WebService>> create(Node& node, Importer importer, OperationRunner runner);
   // Ends all connections, and waits for an import to be rolled back.
   ~WebService();
 

@@ -53,12 +53,14 @@ def symbols(case, product):
 
 
 def header(case, product):
-    path = product.include / "litefs/litefs.h"
-    for name, value in re.findall(r"(?m)^#define (LITEFS_\w+) ?(.*)", sandbox.command("cc", "-E", "-dM", path)):
-        if name != "LITEFS_LITEFS_H":
+    path = case.top / "all.h"
+    path.write_text("".join(f"#include <litefs/{one.name}>\n" for one in sorted(product.include.glob("litefs/*.h"))))
+    preprocess = ("cc", "-E", f"-I{product.include}", path)
+    for name, value in re.findall(r"(?m)^#define (LITEFS_\w+) ?(.*)", sandbox.command(*preprocess, "-dM")):
+        if not name.endswith("_H"):
             is_constant = value.isdigit() and not name.startswith("LITEFS_VERSION")
             yield f"constant {name}: {value}" if is_constant else f"macro {name}"
-    text = sandbox.command("cc", "-E", "-P", path)
+    text = sandbox.command(*preprocess, "-P")
     calls = [f"FUNCTION({name})" for name in re.findall(r"\b((?:sqlite3_)?litefs_\w+)\(", text)]
     calls += [f"TYPEDEF({name})" for name in re.findall(r"(?:long |\(\*)(litefs_\w+)[;)]", text)]
     for name, body in re.findall(r"(?s)struct (\w+) \{(.*?)\}", text):
@@ -66,7 +68,7 @@ def header(case, product):
         calls += [f"MEMBER({name}, {member})" for member in members]
         if members[0] != "size":  # else it may grow
             calls.append(f"SIZE({name})")
-    (case.top / "describe.cc").write_text(DESCRIBE + "int main() {\n" + "\n".join(calls) + "\n}\n")
+    (case.top / "describe.cc").write_text(path.read_text() + DESCRIBE + "int main() {\n" + "\n".join(calls) + "\n}\n")
     compile_program(case.top / "describe.cc", case.top / "describe", f"-I{product.include}")
     yield from sandbox.command(case.top / "describe").splitlines()
 

@@ -29,6 +29,15 @@ TEST_CASE("a deletion that could not be undone is refused in words that the comm
   CHECK(parse_local_error(line).cause() == ErrorCause::kNotKept);
 }
 
+TEST_CASE("a refusal has its code in a second line, which the releases neither send nor read") {
+  const std::string refusal = local_refusal(Error(ErrorCode::kNotFound, "no\nsuch"));
+  CHECK(refusal == "error: no such\nnot found\n");
+  CHECK(parse_local_error(refusal).code() == ErrorCode::kNotFound);
+  CHECK(parse_local_error(refusal).message() == "no such");
+  CHECK(parse_local_error("error: no such\n").code() == ErrorCode::kInvalid);
+  CHECK(parse_local_error("error: no such\na later code\n").code() == ErrorCode::kInvalid);
+}
+
 TEST_CASE("an import over a broken database is refused in the words of the releases") {
   const std::string line = "error: 'a' is stopped; an import has to delete it first\n";
   CHECK(local_error(as_broken_database(Error(ErrorCode::kBusy, "'a' is stopped"))) == line);

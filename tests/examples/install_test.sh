@@ -22,7 +22,7 @@ mv "$scratch/staging$configured" "$prefix"
 pc=$(find "$prefix" -name litefs.pc)
 
 headers=$(cd "$prefix/include" && find . ! -type d | sort | tr '\n' ' ')
-[ "$headers" = "./litefs/litefs.h ./litefs/litefs.hpp " ] || fail "headers: $headers"
+[ "$headers" = "./litefs/litefs.h ./litefs/litefs.hpp ./litefs/operations.h " ] || fail "headers: $headers"
 [ -x "$prefix/bin/litefs" ] || fail "the program litefs is not installed"
 [ "$("$prefix/bin/litefs" version | head -1 | grep -c '[0-9]')" = 1 ] || fail "the installed litefs does not run"
 for file in man/man1/litefs.1 man/man1/litefs-mount.1 bash-completion/completions/litefs.bash \

@@ -1,5 +1,6 @@
 /* A C program that knows only the public header, SQLite and the shared library, and uses all of it. */
 #include <litefs/litefs.h>
+#include <litefs/operations.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>

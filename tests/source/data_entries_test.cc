@@ -81,7 +81,7 @@ TEST_CASE("a whole tree is removed only as a kept copy, or by the module that ha
                                                "lib/db/kept/",
                                                "lib/backup/bootstrap/staging.cc",
                                                "lib/tools/backup/scratch_folder.cc",
-                                               "lib/tools/client/temporary_directory.h",
+                                               "lib/operations/client/temporary_directory.h",
                                                "lib/tools/daemon/chosen_directory.cc",
                                                "lib/tools/transfer/migrate_to_litefs.cc"};
   const std::vector<ProductLine> lines =

@@ -16,10 +16,10 @@ namespace {
 namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
-const std::vector<std::string> kRooms = {"base",   "preload",   "env",    "tls",     "auth",  "config", "json",
-                                         "http",   "changelog", "sqlite", "db",      "repl",  "lease",  "node",
-                                         "backup", "sql",       "rows",   "changes", "proxy", "web",    "services",
-                                         "serve",  "embed",     "import", "files",   "tools", "bundle", "precompiled"};
+const std::vector<std::string> kRooms = {
+    "base",     "preload", "env",   "tls",    "auth",    "config",     "json",  "http",    "changelog", "sqlite",
+    "db",       "repl",    "lease", "node",   "backup",  "sql",        "rows",  "changes", "proxy",     "web",
+    "services", "serve",   "embed", "import", "history", "operations", "files", "tools",   "bundle",    "precompiled"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
@@ -31,8 +31,9 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
      {"authority", "core", "status", "cluster", "primary", "replica", "failover", "forward", "incidents", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "lease", "service", "bootstrap"}},
     {"embed", {"", "guests"}},
+    {"operations", {"client", "", "transfer", "kept", "backup", "embedded"}},
     {"web", {"peers", ""}},
-    {"tools", {"client", "ltx", "transfer", "kept", "backup", "history", "changes", "daemon", "cli", ""}},
+    {"tools", {"client", "ltx", "transfer", "kept", "backup", "changes", "daemon", "cli", ""}},
     {"fuse", {"kernel", "helper", "past", "fs", "databases", ""}}};
 
 // Headers through which a file reaches the operating system or SQLite itself.
@@ -97,8 +98,8 @@ std::string fault(const Include& include) {
   const bool target_is_room = rank(target) < static_cast<ptrdiff_t>(kRooms.size());
   const bool target_is_public = target == "litefs";
   if (!include.quoted) {
-    const std::set<std::string> may_call_system = {"bundle",  "env",     "files", "import",
-                                                   "include", "preload", "sql",   "tools"};
+    const std::set<std::string> may_call_system = {"bundle",     "env",     "files", "import", "include",
+                                                   "operations", "preload", "sql",   "tools"};
     bool library_room = place == "lib" && !may_call_system.contains(first_part(include.file.substr(4)));
     // Types, and the bits of FileInfo::mode, are not calls.
     bool harmless = include.header == "sys/types.h" || include.header == "sys/stat.h";
@@ -161,7 +162,7 @@ TEST_CASE("few source files reach a part of the node or of a database") {
       includers.emplace(include.header, include.file.starts_with("lib/") ? include.file.substr(4) : include.file);
   }
   const std::map<std::string, size_t> budgets = {
-      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 120}};
+      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 130}};
   for (const auto& budget : budgets) {
     const std::string& header = budget.first;
     std::set<std::string> reached;

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "base/json_writer.h"
+#include "operations/client/node_client.h"
 #include "test.h"
-#include "tools/client/node_client.h"
 
 namespace litefs::test {
 

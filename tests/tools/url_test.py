@@ -38,7 +38,6 @@ class Remote(SecureCase):
                 node.until_rows([1], name)
 
     def test_a_node_that_will_not_run_a_command_says_why(self):
-        self.assertIn("inside an application", self.remote(self.node().use("vfs").start(), "kept", code=1))
         node = self.node(http={"control": "none", "addr": "127.0.0.1:20202"}).start()
         node.url = "http://127.0.0.1:20202"
         for line in "verify", "delete a", "undelete a", "kept remove a", "cluster init":

@@ -37,6 +37,11 @@ test('vfs-import', python, args: files('import_test.py'), timeout: test_seconds,
   env: library_env)
 test('linked-host', python, args: files('host_test.py'), timeout: test_seconds,
   depends: [litefs_program, litefs_extension, liblitefs_shared], env: library_env)
+operations_app = executable('operations_app', 'operations_app.cc', link_with: liblitefs_shared, dependencies: sqlite_dep,
+  include_directories: public_inc)
+test('linked-operations', python, args: files('operations_test.py'), timeout: test_seconds,
+  depends: [litefs_program, litefs_extension, operations_app],
+  env: library_env + ['LITEFS_OPERATIONS_APP=' + operations_app.full_path()])
 package_env = python_env + ['LITEFS_EXTENSION=' + litefs_extension.full_path(),
   'PYTHONPATH=' + (meson.project_source_root() / 'vfs/python')]
 test('python-api', python, args: files('python_api_test.py'), depends: litefs_extension, env: package_env,

@@ -55,7 +55,7 @@ void ExportSession::take(Result<Bytes> frames) {
   busy_since_ms_ = 0;
   const bool failed = !frames.ok();
   if (!greeted_) {
-    stream_->write(failed ? as_bytes(local_error(frames.error())) : as_bytes(kLocalOk));
+    stream_->write(failed ? as_bytes(local_refusal(frames.error())) : as_bytes(kLocalOk));
     greeted_ = true;
   } else if (failed) {
     stream_->write(ExportSource::failure(frames.error()));

@@ -57,12 +57,22 @@ std::string local_error(const Error& error) {
   return kLocalError + text + "\n";
 }
 
+std::string local_refusal(const Error& error) { return local_error(error) + error_code_name(error.code()) + "\n"; }
+
+std::optional<ErrorCode> error_code_named(std::string_view name) {
+  for (int code = 0; code <= static_cast<int>(kErrorCodeLast); ++code) {
+    if (name == error_code_name(static_cast<ErrorCode>(code))) return static_cast<ErrorCode>(code);
+  }
+  return std::nullopt;
+}
+
 Error parse_local_error(const std::string& line) {
   const std::string text = line.substr(0, line.find('\n')).erase(0, std::string_view(kLocalError).size());
   // Earlier releases know this refusal by its text with two dashes. Users get the flag as the help writes it.
   if (text.ends_with(kForceIt))
     return {ErrorCode::kNoSpace, std::string(text).erase(text.rfind("--"), 1), ErrorCause::kNotKept};
-  return {ErrorCode::kInvalid, text,
+  const std::string rest = line.substr(std::min(line.size(), std::string_view(kLocalError).size() + text.size() + 1));
+  return {error_code_named(rest.substr(0, rest.find('\n'))).value_or(ErrorCode::kInvalid), text,
           text.ends_with(kImportReplacesIt) ? ErrorCause::kBrokenDatabase : ErrorCause::kNone};
 }
 

@@ -17,11 +17,12 @@
 //   export 1 NAME    a copy of NAME. "ok", a line end, then export_stream.h's frames
 //   verify 1 NAME    a check of NAME's pages, or of all databases'. "ok", a line end, then verify_work.h's lines
 //
-// or one line that begins with "error: " and says why not. The number is the version of the request
-// and its answer; a node that does not know it says so in such a line. NAME goes on to the line's
-// end. Thread rule: plain values.
+// or one line that begins with "error: " and says why not. A second line has the name of the error's code; earlier
+// releases neither send nor read it. The number is the version of the request and its answer; a node that does not know
+// it says so in such a line. NAME goes on to the line's end. Thread rule: plain values.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -56,7 +57,12 @@ std::string handoff_request(const std::string& node);
 std::string cluster_request(const std::string& words);
 // One line.
 std::string local_error(const Error& error);
+// That line, and the one with the code.
+std::string local_refusal(const Error& error);
+// Without the second line the code is kInvalid.
 Error parse_local_error(const std::string& line);
+// The reverse of error_code_name().
+std::optional<ErrorCode> error_code_named(std::string_view name);
 // Makes it the error of an import whose database cannot be opened. The import goes on by deleting the database.
 Error as_broken_database(const Error& error);
 // The refusal of keeps_request(). A node of an earlier release answers it with another error.

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/file_choice.h"
-#include "tools/backup/backup_session.h"
+#include "operations/backup/backup_session.h"
 
 namespace litefs {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tools/client/temporary_directory.h"
+#include "operations/client/temporary_directory.h"
 
 namespace litefs::following {
 namespace {

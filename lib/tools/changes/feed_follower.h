@@ -2,9 +2,9 @@
 // Thread rule: one thread.
 #pragma once
 
+#include "operations/client/node_client.h"
 #include "tools/changes/delivery.h"
 #include "tools/changes/retries.h"
-#include "tools/client/node_client.h"
 
 namespace litefs::following {
 

@@ -16,6 +16,7 @@
 #include "tools/daemon/node_application.h"
 #include "tools/daemon/witness_process.h"
 #include "tools/transfer/import_lock.h"
+#include "tools/transfer/import_process.h"
 
 namespace litefs {
 namespace {
@@ -78,6 +79,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
   if (code.ok()) return code.value();
   const bool may_be_verb = parsed.ok() && call.needs_help() && !call.words().empty();
   const std::string suggestion = may_be_verb ? command.value().suggest_verb(call.words()[0]) : "";
+  if (is_run_by_node()) streams.out << failure_mark(code.error()) << std::flush;
   streams.err << "litefs: " << code.error().message() << suggestion << std::endl;
   if (!call.is_wrong()) return kExitFailure;
   if (call.needs_help()) streams.err << "\n" << command_help(command.value()) << std::flush;

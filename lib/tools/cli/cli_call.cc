@@ -2,7 +2,6 @@
 
 #include <cstdlib>
 
-#include "base/json_writer.h"
 #include "config/values.h"
 #include "env/beneath.h"
 #include "preload/protocol.h"
@@ -150,15 +149,7 @@ void CliCall::show_done(std::ostream& shown, const std::string& line, const std:
     shown << line << std::endl;
     return;
   }
-  JsonWriter json;
-  json.begin_object().key("done").value(line);
-  if (!databases.empty()) json.key("databases").begin_array();
-  for (const Transferred& db : databases) {
-    json.begin_object().key("name").value(db.name).key("size_bytes").value(db.size_bytes);
-    json.key("position").value(db.position).end_object();
-  }
-  if (!databases.empty()) json.end_array();
-  shown << json.end_object().take() << std::flush;
+  shown << done_json(line, databases) << std::flush;
 }
 
 Result<int> CliCall::work(std::ostream& shown, const Work& work) {
@@ -166,7 +157,7 @@ Result<int> CliCall::work(std::ostream& shown, const Work& work) {
   std::unique_ptr<Signals> signals = TRY(Signals::create());
   const SharedDirectory guarded{.path = "", .data_dir = GuardedDataDir::of(client.data_dir(), true)};
   std::unique_ptr<FileSystem> files = posix_file_system(nullptr, guarded);
-  CommandContext context{err(), streams_.err_is_terminal, streams_.in_fd, streams_.out_fd, *signals, client};
+  CommandContext context(streams_, *signals, client);
   Result<std::string> done = work(*files, context);
   signals->release();
   show_done(shown, TRY(done), context.transferred);

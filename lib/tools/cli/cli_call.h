@@ -13,7 +13,7 @@
 #include "env/file.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/cli_table.h"
-#include "tools/client/command.h"
+#include "tools/cli/command_context.h"
 
 namespace litefs {
 

@@ -5,6 +5,7 @@ tools_sources += files(
   'cli_help.cc',
   'cli_reference.cc',
   'cli_table.cc',
+  'command_context.cc',
   'store_choice.cc',
 )
 subdir('commands')

@@ -14,8 +14,8 @@
 #include "db/state/paths.h"
 #include "env/data_layout.h"
 #include "env/sockets_directory.h"
+#include "operations/client/node_client.h"
 #include "preload/protocol.h"
-#include "tools/client/node_client.h"
 #include "tools/daemon/archive_place.h"
 
 namespace litefs {

@@ -83,7 +83,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   databases_.path = databases_dir(options_.data_dir);
   TRY(make_keeper());
   const NodeServices::Settings settings{.importer = std::bind_front(import_by_process, options_.data_dir),
-                                        .run_command = std::bind_front(run_by_process, options_.data_dir),
+                                        .run_operation = std::bind_front(run_by_process, options_.data_dir),
                                         .make_proxy = Proxy::create,
                                         .predecessor_max = parts_.predecessor_max,
                                         .is_cancelled = how.is_cancelled,

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "tools/client/node_client.h"
+#include "operations/client/node_client.h"
 
 namespace litefs {
 namespace {

@@ -15,8 +15,8 @@
 #include "node/core/front_end.h"
 #include "node/incidents/incident_watch.h"
 #include "node/status/node_role.h"
-#include "tools/client/temporary_directory.h"
-#include "tools/transfer/http_transfer.h"
+#include "operations/client/temporary_directory.h"
+#include "operations/transfer/http_transfer.h"
 
 namespace litefs {
 namespace {

@@ -12,8 +12,7 @@
 #include "env/directory_tree.h"
 #include "files/file_tree.h"
 #include "files/lost_files.h"
-#include "tools/client/effective_user.h"
-#include "tools/client/temporary_directory.h"
+#include "operations/client/temporary_directory.h"
 
 namespace litefs {
 namespace {
@@ -25,7 +24,7 @@ Result<Place> kept_place(const std::string& directory, const std::string& path, 
 }
 
 // A file keeps its mode and its time, and its owner if root copies it.
-Status copy_kept_file(const Place& from, const Place& to, CommandContext& context) {
+Status copy_kept_file(const Place& from, const Place& to, OperationContext& context) {
   constexpr int64_t kSecondNs = 1'000'000'000;
   const FileStamp stamp = TRY(from.stamp()).value_or(FileStamp());
   if (stamp.kind() == FileEntry::Kind::kLink)
@@ -60,7 +59,7 @@ Status check_restorable(const FileTree& tree, const std::string& path) {
 }
 
 Status put_file_back(const Place& from, const FileTree& tree, const std::string& path, LostFiles& lost,
-                     CommandContext& context) {
+                     OperationContext& context) {
   const Place to = TRY(tree.place(path, true));
   const Place beside = TRY(tree.place(directory_of(path) + "/" + tree.temporary_name()));
   const auto put = [&]() -> Status {
@@ -78,7 +77,7 @@ Status put_file_back(const Place& from, const FileTree& tree, const std::string&
 
 }  // namespace
 
-Status export_kept_files(const std::string& directory, const std::string& target, CommandContext& context) {
+Status export_kept_files(const std::string& directory, const std::string& target, OperationContext& context) {
   TemporaryDirectory temporary;
   const std::string partial = TRY(temporary.make_at(directory_of(target) + "/.litefs-export"));
   const std::unique_ptr<FileSystem> files = posix_file_system();
@@ -93,13 +92,12 @@ Status export_kept_files(const std::string& directory, const std::string& target
 }
 
 Status restore_kept_files(const std::string& directory, const std::vector<std::string>& roots,
-                          CommandContext& context) {
+                          OperationContext& context) {
   if (roots.empty())
     return Error(ErrorCode::kInvalid, "the node has no files.dir; 'litefs kept export' writes the files");
   // The user who has put the files aside can write both places, and must own what is made there.
   const FileInfo owner = TRY(posix_file_system()->info(directory));
-  std::unique_ptr<EffectiveUser> keeper_user;
-  if (geteuid() == 0 && owner.uid != 0) keeper_user = TRY(EffectiveUser::become(owner.uid, owner.gid));
+  const OperationContext::Scope keeper_user = TRY(context.act_as_owner(owner));
   std::vector<FilesOptions::Directory> directories(roots.size());
   for (size_t i = 0; i < roots.size(); ++i) directories[i].path = roots[i];
   const std::string& data_dir = context.node.data_dir();

@@ -16,6 +16,7 @@
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "json/json.h"
+#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {
@@ -24,6 +25,32 @@ constexpr int kCancelLookMs = 50;
 constexpr int kCancelLooksMax = 200;  // then it is killed, and SQLite's next user rolls back
 constexpr off_t kComplaintBytesMax = 4096;
 constexpr const char* kImportOfNode = "LITEFS_IMPORT_OF_NODE";
+
+constexpr char kBadImportMark = '!';
+
+struct CommandJob {
+  std::vector<std::string> command;  // its name, verb and flags. A client's text only after a flag's "="
+  std::vector<std::string> words{};  // may be a client's text, and are never read as flags
+};
+
+CommandJob command_of(const OperationJob& job) {
+  using Kind = OperationJob::Kind;
+  CommandJob made;
+  switch (job.kind) {
+    case Kind::kImport: made = {{"import"}, {job.file, job.name}}; break;
+    case Kind::kDelete: made = {{"delete"}, {job.name}}; break;
+    case Kind::kUndelete: made = {{"undelete"}, {job.name, job.ids.empty() ? "" : job.ids[0]}}; break;
+    case Kind::kExportKept: made = {{"kept", "export"}, {job.ids.at(0), job.file}}; break;
+    case Kind::kRestoreKept: made = {{"kept", "restore"}, {job.ids.at(0), job.name}}; break;
+    case Kind::kRemoveKept: made = {{"kept", "remove"}, job.ids}; break;
+  }
+  std::erase(made.words, "");
+  if (job.kind == Kind::kUndelete && job.name.empty()) made.command.emplace_back("-all");
+  if (job.force) made.command.emplace_back("-force");
+  if (job.keeps_present) made.command.emplace_back("-keep");
+  if (!job.after.empty()) made.command.push_back("-after=" + job.after);
+  return made;
+}
 
 Result<pid_t> spawn_command(const std::string& data_dir, const CommandJob& job, int out_fd, int err_fd) {
   std::vector<const char*> words{"litefs"};
@@ -52,8 +79,8 @@ Result<pid_t> spawn_command(const std::string& data_dir, const CommandJob& job, 
   return pid;
 }
 
-// The process's last message.
-Error complaint_in(int err_fd, ErrorCause cause, const CommandJob& job) {
+// The process's last message. `mark` is its failure_mark().
+Error complaint_in(int err_fd, std::string_view mark, const CommandJob& job) {
   constexpr std::string_view kSpeaker = "litefs: ";
   char last[kComplaintBytesMax];
   const off_t from = std::max<off_t>(0, lseek(err_fd, 0, SEEK_END) - kComplaintBytesMax);
@@ -64,15 +91,22 @@ Error complaint_in(int err_fd, ErrorCause cause, const CommandJob& job) {
                                      " was killed; the database is as it was, or wholly the new one");
   }
   text = text.substr(0, text.find_last_not_of('\n') + 1).substr(begin + kSpeaker.size());
-  return Error(ErrorCode::kIo, text, cause);
+  const bool is_bad_import = mark.starts_with(kBadImportMark);
+  return Error(error_code_named(mark.substr(is_bad_import ? 1 : 0)).value_or(ErrorCode::kIo), text,
+               is_bad_import ? ErrorCause::kBadImport : ErrorCause::kNone);
 }
 
 }  // namespace
 
 bool is_run_by_node() { return getenv(kImportOfNode) != nullptr; }
 
+std::string failure_mark(const Error& error) {
+  return std::string(error.cause() == ErrorCause::kBadImport ? 1 : 0, kBadImportMark) + error_code_name(error.code());
+}
+
 // The supervisor of exec may take the exit status (exec.h). So what the command prints tells how it has ended.
-Result<std::string> run_by_process(const std::string& data_dir, const CommandJob& job) {
+Result<std::string> run_by_process(const std::string& data_dir, const OperationJob& operation) {
+  const CommandJob job = command_of(operation);
   const Descriptor err(memfd_create("command", MFD_CLOEXEC));
   int ends[2];
   if (err.get() < 0 || pipe2(ends, O_CLOEXEC) != 0) return errno_error(errno, "run 'litefs " + job.command[0] + "'");
@@ -87,17 +121,18 @@ Result<std::string> run_by_process(const std::string& data_dir, const CommandJob
       const ssize_t size = read(out.get(), part, sizeof part);
       if (size <= 0) break;
       printed.append(part, static_cast<size_t>(size));
-    } else if (job.is_cancelled() && (++looks == 1 || looks == kCancelLooksMax)) {
+    } else if (operation.is_cancelled() && (++looks == 1 || looks == kCancelLooksMax)) {
       kill(pid, looks == 1 ? SIGTERM : SIGKILL);
     }
   }
   waitpid(pid, nullptr, 0);
   if (Json::parse_written(printed).value_or(Json()).is_object()) return printed;
-  return complaint_in(err.get(), printed.starts_with(kBadImportMark) ? ErrorCause::kBadImport : ErrorCause::kNone, job);
+  return complaint_in(err.get(), printed, job);
 }
 
 Status import_by_process(const std::string& data_dir, const ImportJob& job) {
-  const Result<std::string> done = run_by_process(data_dir, {{"import"}, {job.file, job.name}, job.is_cancelled});
+  const Result<std::string> done =
+      run_by_process(data_dir, {.name = job.name, .file = job.file, .is_cancelled = job.is_cancelled});
   return done.ok() ? Status() : import_failure(done.error(), job);
 }
 

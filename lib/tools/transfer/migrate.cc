@@ -11,10 +11,10 @@
 #include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "node/core/node_file.h"
+#include "operations/transfer/import.h"
+#include "operations/transfer/import_source.h"
 #include "sqlite/header.h"
 #include "tools/ltx/ltx.h"
-#include "tools/transfer/import.h"
-#include "tools/transfer/import_source.h"
 
 namespace litefs {
 namespace {
@@ -22,7 +22,7 @@ namespace {
 constexpr size_t kComparedBytes = 1u << 20;
 
 // Copies the committed state of a database, page by page.
-Status copy_pages(const std::string& from, const std::string& to, CommandContext& context) {
+Status copy_pages(const std::string& from, const std::string& to, OperationContext& context) {
   std::unique_ptr<SqliteConnection> source = TRY(SqliteConnection::open(from, SqliteConnection::Mode::kReadWrite));
   return source->copy_to(to, [&](uint64_t) { return context.check_interrupted(); });
 }
@@ -44,7 +44,7 @@ Result<bool> same_pages(FileSystem& files, const std::string& a, const std::stri
 
 class Migration {
  public:
-  Migration(FileSystem& files, const MigrateRequest& request, CommandContext& context)
+  Migration(FileSystem& files, const MigrateRequest& request, OperationContext& context)
       : files_(files), request_(request), context_(context), data_dir_(context.node.data_dir()) {}
 
   Result<std::string> run() {
@@ -64,7 +64,7 @@ class Migration {
         continue;
       }
       ++failed;
-      context_.err << "litefs: '" << name << "': " << done.error().message() << std::endl;
+      context_.complain("'" + name + "': " + done.error().message());
     }
     if (failed == 0) {
       return std::string("all databases of ") + request_.directory + " are in" +
@@ -156,7 +156,7 @@ class Migration {
 
   FileSystem& files_;
   const MigrateRequest& request_;
-  CommandContext& context_;
+  OperationContext& context_;
   const std::string data_dir_;
   std::unique_ptr<Random> random_;
   std::unique_ptr<NodeFile> node_file_;  // null: the node runs
@@ -164,7 +164,7 @@ class Migration {
 
 }  // namespace
 
-Result<std::string> migrate_from_litefs(FileSystem& files, const MigrateRequest& request, CommandContext& context) {
+Result<std::string> migrate_from_litefs(FileSystem& files, const MigrateRequest& request, OperationContext& context) {
   return Migration(files, request, context).run();
 }
 

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "env/file.h"
-#include "tools/client/command.h"
+#include "operations/context.h"
 
 namespace litefs {
 
@@ -22,9 +22,9 @@ struct MigrateRequest {
 };
 
 // Both answer the last line. An error: not all are there, and why.
-Result<std::string> migrate_from_litefs(FileSystem& files, const MigrateRequest& request, CommandContext& context);
+Result<std::string> migrate_from_litefs(FileSystem& files, const MigrateRequest& request, OperationContext& context);
 // Makes `directory`, which must not exist, as LiteFS 0.5 takes it over, of the databases as they are now: all or none
 // of those that can be there. kUnsupported: others lie in directories, which it names when the rest is done.
-Result<std::string> migrate_to_litefs(FileSystem& files, const MigrateRequest& request, CommandContext& context);
+Result<std::string> migrate_to_litefs(FileSystem& files, const MigrateRequest& request, OperationContext& context);
 
 }  // namespace litefs

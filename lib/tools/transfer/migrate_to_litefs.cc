@@ -9,9 +9,9 @@
 #include "db/state/paths.h"
 #include "env/clock.h"
 #include "env/data_layout.h"
+#include "operations/transfer/export.h"
 #include "sqlite/header.h"
 #include "tools/ltx/ltx.h"
-#include "tools/transfer/export.h"
 #include "tools/transfer/migrate.h"
 
 namespace litefs {
@@ -21,7 +21,7 @@ constexpr size_t kPositionTextBytes = 16 + 1 + 16;
 
 class Departure {
  public:
-  Departure(FileSystem& files, const MigrateRequest& request, CommandContext& context)
+  Departure(FileSystem& files, const MigrateRequest& request, OperationContext& context)
       : files_(files), request_(request), context_(context), root_(databases_dir(context.node.data_dir())) {}
   ~Departure() {
     std::error_code ignored;
@@ -88,7 +88,7 @@ class Departure {
     TRY(file->read_exactly(0, first));
     const uint32_t page_size = TRY(DatabaseHeader::parse(first)).page_size;
     const uint64_t size_bytes = TRY(file->info()).size_bytes;
-    Progress progress(context_.err, context_.err_is_terminal, "writing " + name);
+    WorkStep progress(context_, "writing " + name);
     LtxSnapshot snapshot{.page_size = page_size,
                          .size_pages = static_cast<Pgno>(size_bytes / page_size),
                          .txid = txid,
@@ -106,7 +106,7 @@ class Departure {
 
   FileSystem& files_;
   const MigrateRequest& request_;
-  CommandContext& context_;
+  OperationContext& context_;
   const std::string root_;
   const std::unique_ptr<Clock> clock_ = system_clock();
   std::vector<std::string> names_;
@@ -116,7 +116,7 @@ class Departure {
 
 }  // namespace
 
-Result<std::string> migrate_to_litefs(FileSystem& files, const MigrateRequest& request, CommandContext& context) {
+Result<std::string> migrate_to_litefs(FileSystem& files, const MigrateRequest& request, OperationContext& context) {
   return Departure(files, request, context).run();
 }
 

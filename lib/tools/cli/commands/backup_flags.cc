@@ -3,8 +3,8 @@
 #include "base/time_text.h"
 #include "config/backup_keys.h"
 #include "config/values.h"
-#include "tools/backup/node_backup.h"
-#include "tools/backup/restore_report.h"
+#include "operations/backup/node_backup.h"
+#include "operations/backup/restore_report.h"
 
 namespace litefs {
 namespace {

@@ -29,8 +29,7 @@ Result<Value> until_signal(CliCall& call, NodeClient node,
                            const std::function<Result<Value>(FileSystem&, CommandContext&)>& work) {
   const std::unique_ptr<Signals> signals = TRY(Signals::create());
   const std::unique_ptr<FileSystem> files = posix_file_system();
-  const CliStreams& streams = call.streams();
-  CommandContext context{call.err(), streams.err_is_terminal, streams.in_fd, streams.out_fd, *signals, node};
+  CommandContext context(call.streams(), *signals, node);
   Result<Value> value = work(*files, context);
   signals->release();
   return value;

@@ -10,11 +10,10 @@
 #include "config/values.h"
 #include "db/state/paths.h"
 #include "import/source_database.h"
+#include "operations/backup/backup_verify.h"
+#include "operations/backup/restore_cluster.h"
 #include "tools/backup/backup_list.h"
-#include "tools/backup/backup_verify.h"
-#include "tools/backup/restore_cluster.h"
 #include "tools/cli/commands/backup_flags.h"
-#include "tools/client/temporary_directory.h"
 #include "tools/daemon/cli_config.h"
 #include "web/answers.h"
 
@@ -151,7 +150,7 @@ void check_restored_files(RestoreReport& report) {
   std::erase_if(report.restored, [&](const RestoredDatabase& database) {
     const Result<std::string> checked = check_integrity(*files, database.file);
     if (checked.ok() && !checked.value().empty()) report.warnings.push_back(checked.value());
-    if (!checked.ok()) report.failed.push_back({database.name, checked.error().message()});
+    if (!checked.ok()) report.failed.push_back({database.name, checked.error()});
     return !checked.ok();
   });
 }
@@ -159,9 +158,8 @@ void check_restored_files(RestoreReport& report) {
 // ---- backup ----
 
 Result<int> list_backup(CliCall& call, const BackupOptions& backup, const std::string& pattern) {
-  const auto read = [&](FileSystem& files, CommandContext& context) -> Result<BackupSummary> {
-    TemporaryDirectory scratch;
-    return TRY(BackupSession::open(files, backup, TRY(scratch.make("backup")), context))->summary();
+  const auto read = [&](FileSystem& files, CommandContext& context) {
+    return read_backup_summary(files, backup, context);
   };
   BackupSummary summary = TRY(until_signal<BackupSummary>(call, NodeClient(""), read));
   if (!pattern.empty()) {

@@ -1,4 +1,4 @@
-// `litefs restore` and `litefs backup`: their flags, and which store and node they mean. lib/tools/backup does the
+// `litefs restore` and `litefs backup`: their flags, and which store and node they mean. lib/operations does the
 // work. Thread rule: the main thread.
 #pragma once
 

@@ -12,11 +12,11 @@
 #include "env/data_layout.h"
 #include "files/file_tree.h"
 #include "files/unpack.h"
-#include "tools/backup/backup_session.h"
+#include "operations/backup/backup_session.h"
+#include "operations/backup/restore_report.h"
+#include "operations/client/temporary_directory.h"
 #include "tools/backup/past_archive.h"
-#include "tools/backup/restore_report.h"
 #include "tools/cli/commands/backup_flags.h"
-#include "tools/client/temporary_directory.h"
 
 namespace litefs {
 namespace {

@@ -7,10 +7,10 @@
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "base/unit_text.h"
+#include "operations/kept/kept_export.h"
+#include "operations/kept/kept_restore.h"
+#include "operations/transfer/http_transfer.h"
 #include "tools/daemon/cli_config.h"
-#include "tools/kept/kept_export.h"
-#include "tools/kept/kept_restore.h"
-#include "tools/transfer/http_transfer.h"
 #include "tools/transfer/import_process.h"
 
 namespace litefs {
@@ -77,14 +77,12 @@ Result<int> remove_kept(CliCall& call) {
   const std::vector<std::string> ids(call.words().begin() + 1, call.words().end());
   if (ids.empty()) return call.wrong("kept remove takes the ids that 'litefs kept list' shows");
   return call.work(call.out(), [&](FileSystem& files, CommandContext& context) -> Result<std::string> {
-    std::string text;
     if (context.node.is_remote()) {
+      std::string text;
       for (const std::string& id : ids) text += (text.empty() ? "" : ",") + percent_encode(id);
       return post_command("/kept/remove?id=" + text, context);
     }
-    for (const KeptCopy& copy : TRY(remove_as_node_user(files, context.node.data_dir(), ids)))
-      text += (text.empty() ? "removed " : ", ") + copy.id + " (" + printable(copy.name) + ")";
-    return text;
+    return remove_as_node_user(files, ids, context);
   });
 }
 

@@ -1,4 +1,4 @@
-// `litefs kept`: lists, exports, restores and removes a node's kept copies (tools/kept/kept_copy.h).
+// `litefs kept`: lists, exports, restores and removes a node's kept copies (operations/kept/kept_copy.h).
 // Thread rule: the main thread.
 #pragma once
 

@@ -10,7 +10,7 @@
 #include "db/apply/lost_pages.h"
 #include "db/kept/kept_copies.h"
 #include "db/kept/lost_state.h"
-#include "tools/kept/kept_export.h"
+#include "operations/kept/kept_export.h"
 
 namespace litefs {
 namespace {

@@ -1,15 +1,13 @@
 #include "tools/cli/commands/cli_transfer.h"
 
-#include "base/error_cause.h"
-#include "tools/client/sync_mark.h"
+#include "base/text.h"
+#include "operations/transfer/delete.h"
+#include "operations/transfer/export.h"
+#include "operations/transfer/http_transfer.h"
+#include "operations/transfer/import.h"
+#include "operations/transfer/undelete.h"
 #include "tools/daemon/cli_config.h"
-#include "tools/transfer/delete.h"
-#include "tools/transfer/export.h"
-#include "tools/transfer/http_transfer.h"
-#include "tools/transfer/import.h"
-#include "tools/transfer/import_process.h"
 #include "tools/transfer/migrate.h"
-#include "tools/transfer/undelete.h"
 
 namespace litefs {
 
@@ -26,11 +24,7 @@ Result<int> import_command(CliCall& call) {
   request.wait = TRY(call.duration("wait", request.wait));
   return call.work(call.out(), [&](FileSystem& files, CommandContext& context) {
     if (context.node.is_remote()) return upload_database(files, request, context);
-    Result<std::string> imported = import_database(files, request, context);
-    if (!imported.ok() && imported.error().cause() == ErrorCause::kBadImport && is_run_by_node()) {
-      call.out() << kBadImportMark << std::flush;
-    }
-    return imported;
+    return import_database(files, request, context);
   });
 }
 
@@ -52,12 +46,7 @@ Result<int> delete_command(CliCall& call) {
     TRY(context.node.check_named());
     if (context.node.is_remote())
       return post_command("/delete?name=" + percent_encode(name) + (call.has("force") ? "&force=true" : ""), context);
-    if (!call.has("force")) TRY(check_keepable(name, context));
-    SyncMark mark(context.node);
-    const std::string done = TRY(delete_database(files, name, context));
-    const Status synced = mark.wait();
-    if (synced.ok()) return done;
-    return synced.error().with_context("'" + name + "' is deleted here, but that is not confirmed");
+    return delete_confirmed(files, name, call.has("force"), context);
   });
 }
 

@@ -1,0 +1,144 @@
+#include "operations/backup/past.h"
+
+#include <set>
+
+#include "base/text_table.h"
+#include "db/state/paths.h"
+#include "node/admin/local_requests.h"
+#include "operations/backup/backup_session.h"
+#include "operations/client/temporary_directory.h"
+#include "operations/transfer/import.h"
+#include "web/answers.h"
+
+namespace litefs {
+namespace {
+
+// What an operation works with while its backup is open.
+struct OpenPast {
+  OperationContext& context;
+  BackupSession& session;
+  rows::PastRange range;
+
+  Status read(const std::function<Status()>& task) {
+    return session.run("reading the history", [&](const RestoreProgress& progress) {
+      range.progress = progress;
+      return task();
+    });
+  }
+};
+
+Status check_may_undo(const PastRequest& request, OperationContext& context) {
+  if (const std::string primary = TRY(primary_url_of(context.node)); !primary.empty())
+    return Error(ErrorCode::kReadOnly, "run this on the primary, " + primary);
+  if (TRY(backup_url_of(context.node, until_interrupted(context))) == request.backup.url) return {};
+  return Error(ErrorCode::kInvalid, request.backup.url + " is not this node's backup; -sql prints the statements");
+}
+
+Status upload_last_commits(const PastRequest& request, OperationContext& context) {
+  const Result<std::string> primary = primary_url_of(context.node);
+  if (!primary.ok() || !primary.value().empty()) return {};
+  const Result<std::string> synced = sync_backup(
+      context.node, {.name = request.name, .time_max = request.store_wait, .check = until_interrupted(context).check});
+  if (synced.ok() || synced.error().code() == ErrorCode::kNotFound) return {};
+  if (synced.error().code() == ErrorCode::kCancelled) return synced.error();
+  context.warn("the backup may lack the last commits: " + printable(synced.error().message()));
+  return {};
+}
+
+Status with_open_past(FileSystem& files, const PastRequest& request, OperationContext& context,
+                      const std::function<Status(OpenPast&)>& work) {
+  TRY(check_database_name(request.name));
+  if (request.asks_node) TRY(upload_last_commits(request, context));
+  TemporaryDirectory scratch;
+  const std::string directory = TRY(scratch.make("history"));
+  const std::unique_ptr<BackupSession> session = TRY(BackupSession::open(files, request.backup, directory, context));
+  std::set<std::string> warnings;
+  const auto warn = [&](const std::string& what) { warnings.insert(what); };
+  OpenPast past{
+      context,
+      *session,
+      {files, session->reader(), directory, {}, request.name, request.since, request.until, request.tables, warn}};
+  Status done = work(past);
+  for (const std::string& what : warnings) context.warn(printable(what));
+  return done;
+}
+
+// Has the node upload what it has committed, and reads that. Answers the position that the database had at the start.
+// `is_locked`: applications wait meanwhile, so the reading too must end within `time_max`.
+Result<Position> read_latest_writes(OpenPast& past, rows::LaterWrites& later, std::chrono::milliseconds time_max,
+                                    bool is_locked) {
+  const rows::PastRange& range = past.range;
+  NodeClient& node = past.context.node;
+  const Position live = TRY(parse_txid_or_position(TRY(node.receive_text(position_request(range.name)))));
+  if (later.has_reached(live)) return live;
+  const Status read = [&]() -> Status {
+    using Time = std::chrono::steady_clock;
+    const Time::time_point deadline = is_locked ? Time::now() + time_max : Time::time_point::max();
+    TRY(sync_backup(node, {range.name, live.txid, time_max, until_interrupted(past.context).check}));
+    const auto read_on = [&](const RestoreProgress& progress) -> Status {
+      TRY(range.reader.refresh());
+      return later.read_on(progress);
+    };
+    TRY(past.session.run("reading the latest writes", read_on, deadline));
+    if (!is_locked || later.has_reached(live)) return {};
+    return Error(ErrorCode::kUnavailable, "the backup does not end with the database's last transaction");
+  }();
+  if (read.ok()) return live;
+  if (read.error().code() == ErrorCode::kUnsupported) return read.error();
+  return read.error().with_context("the latest writes cannot be checked, so nothing was changed");
+}
+
+Status apply_undo(OpenPast& past, rows::Mistake& mistake, rows::UndoSettings settings,
+                  std::chrono::milliseconds store_wait, rows::UndoReport& report) {
+  // This leaves little to read under the lock. It also fails for a database that is gone, which must not be created.
+  TRY(read_latest_writes(past, *mistake.later, store_wait, false));
+  settings.pause = [&](std::chrono::milliseconds time) { return past.context.wait(time); };
+  settings.locked = [&]() -> Status {
+    // While the undo holds the lock, the next TXID is its own.
+    report.txid = TxId{TRY(read_latest_writes(past, *mistake.later, store_wait, true)).txid.value + 1};
+    return {};
+  };
+  const auto write = [&](ImportDestination& destination) -> Status {
+    std::unique_ptr<SqliteConnection> connection = TRY(destination.connect());
+    report.outcome = TRY(rows::undo_mistake(*connection, mistake, settings));
+    if (!report.outcome.is_committed) connection.reset();
+    const Result<std::string> confirmed = report.outcome.is_refused ? std::string() : destination.position();
+    return confirmed.ok() ? Status()
+                          : confirmed.error().with_context("a failover may lose the undo; repeating it is safe");
+  };
+  return write_as_application(past.range.files, report.database, past.context, write);
+}
+
+}  // namespace
+
+Status read_past(FileSystem& files, const PastRequest& request, OperationContext& context, const ReadPast& read) {
+  return with_open_past(files, request, context,
+                        [&](OpenPast& past) { return past.read([&] { return read(past.range); }); });
+}
+
+Result<rows::UndoReport> undo_transactions(FileSystem& files, const PastRequest& request, const UndoRequest& how,
+                                           OperationContext& context) {
+  if (!how.is_trial) TRY(check_may_undo(request, context));
+  rows::UndoReport report{.database = request.name, .is_trial = how.is_trial};
+  TRY(with_open_past(files, request, context, [&](OpenPast& past) -> Status {
+    rows::Mistake mistake;
+    TRY(past.read([&]() -> Status {
+      TRY(mistake.read(past.range));
+      if (how.is_trial) report.outcome = TRY(rows::try_undo(past.range, mistake, how.skips_conflicts));
+      return {};
+    }));
+    if (how.is_trial) return {};
+    return apply_undo(past, mistake, {true, how.skips_conflicts, how.wait}, request.store_wait, report);
+  }));
+  return report;
+}
+
+Status write_undo_sql(FileSystem& files, const PastRequest& request, OperationContext& context, std::ostream& out) {
+  return read_past(files, request, context, [&](const rows::PastRange& range) -> Status {
+    rows::Mistake mistake;
+    TRY(mistake.read(range));
+    return mistake.write_sql(range, out);
+  });
+}
+
+}  // namespace litefs

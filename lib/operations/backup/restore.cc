@@ -1,0 +1,205 @@
+#include "operations/backup/restore.h"
+
+#include <algorithm>
+
+#include "backup/bootstrap/file_match.h"
+#include "backup/bootstrap/restore_note.h"
+#include "base/error_cause.h"
+#include "base/file_choice.h"
+#include "base/text_table.h"
+#include "db/state/paths.h"
+#include "env/clock.h"
+#include "operations/backup/restore_target.h"
+
+namespace litefs {
+namespace {
+
+Result<FetchedStates> fetch_one_state(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
+  std::shared_ptr<PastDatabase> state;
+  const std::string shown = printable(request.name);
+  TRY(session.run("reading the transactions of " + shown, [&](const RestoreProgress& progress) -> Status {
+    state = TRY(session.open_state(request.name, request.point, progress));
+    return {};
+  }));
+  RestoredDatabase entry{.name = request.name, .state = state->info()};
+  TRY(session.run("restoring " + shown,
+                  [&](const RestoreProgress& progress) { return take(0, *state, entry, progress); }));
+  FetchedStates fetched{.report = {}, .numbers = {0}};
+  fetched.report.restored.push_back(entry);
+  return fetched;
+}
+
+// Nothing: the database did not exist at that point.
+Result<std::optional<RestoredDatabase>> fetch_listed_state(BackupSession& session, size_t number,
+                                                           const RestorePoint& point, const TakeRestored& take,
+                                                           const RestoreProgress& progress) {
+  const std::string& name = session.summary().databases[number].name;
+  // The store's names become paths.
+  TRY(check_database_name(name));
+  const Result<std::shared_ptr<PastDatabase>> state = session.open_state(name, point, without_counting(progress));
+  if (!state.ok() && state.error().code() == ErrorCode::kNotFound) return std::optional<RestoredDatabase>();
+  if (!state.ok()) return state.error();
+  RestoredDatabase entry{.name = name, .state = state.value()->info()};
+  TRY(take(number, *state.value(), entry, progress));
+  return std::optional(entry);
+}
+
+Result<FetchedStates> fetch_all_states(BackupSession& session, const RestorePoint& point, const TakeRestored& take) {
+  const std::vector<BackedUpDatabase>& databases = session.summary().databases;
+  std::vector<uint64_t> sizes_bytes;
+  sizes_bytes.reserve(databases.size());
+  for (const BackedUpDatabase& db : databases) sizes_bytes.push_back(db.size_bytes);
+  std::vector<Result<std::optional<RestoredDatabase>>> results(databases.size(), std::optional<RestoredDatabase>());
+  const auto job = [&](size_t number, const RestoreProgress& progress) -> Status {
+    results[number] = fetch_listed_state(session, number, point, take, progress);
+    if (results[number].ok()) return {};
+    const Error& error = results[number].error();
+    return ends_all_restores(error) || error.code() == ErrorCode::kExists ? error : Status();
+  };
+  TRY(session.run_each("restoring " + databases_text(databases.size()), sizes_bytes, job));
+  FetchedStates fetched;
+  for (size_t number = 0; number < databases.size(); ++number) {
+    if (!results[number].ok()) {
+      fetched.report.failed.push_back({databases[number].name, results[number].error()});
+    } else if (const std::optional<RestoredDatabase>& entry = results[number].value()) {
+      fetched.report.restored.push_back(*entry);
+      fetched.numbers.push_back(number);
+    } else {
+      fetched.report.left_out.push_back(databases[number].name);
+    }
+  }
+  if (fetched.numbers.empty() && fetched.report.failed.empty()) {
+    return Error(ErrorCode::kNotFound,
+                 "the backup has no database at that moment; 'litefs backup list' shows its moments");
+  }
+  return fetched;
+}
+
+// Null: there is none, and that is no error. Of a damaged backup nothing is known to be absent.
+Result<const BackedUpDatabase*> find_requested(const BackupSummary& summary, const RestoreRequest& request) {
+  std::vector<const BackedUpDatabase*> live;
+  for (const BackedUpDatabase& database : summary.databases) {
+    const bool is_wanted = database.size_bytes != 0 || request.point.time_ms || request.point.txid;
+    if (database.name == request.name && (is_wanted || !request.may_be_absent)) return &database;
+    if (database.size_bytes != 0 && database.name != kArchiveName) live.push_back(&database);
+  }
+  if (request.takes_only_one && live.size() == 1) return live[0];
+  if (!summary.damage.empty()) return Error(ErrorCode::kCorrupt, summary.damage);
+  if (request.may_be_absent && (live.empty() || !request.takes_only_one)) return nullptr;
+  return Error(ErrorCode::kNotFound, "the backup has no database " + printable(request.name) +
+                                         (live.empty() ? "" : "; 'litefs backup list' shows those that it has"));
+}
+
+// Litestream gives each file of a directory the URL of that directory and its own name. Null: no backup at a shorter
+// URL has such a database. Otherwise `request` names it.
+std::unique_ptr<BackupSession> open_directorys_backup(FileSystem& files, RestoreRequest& request,
+                                                      const std::string& scratch_dir, OperationContext& context) {
+  constexpr int kLevelsMax = 4;
+  const std::string& url = request.backup.url;
+  BackupOptions above = request.backup;
+  for (int level = 0; level < kLevelsMax && above.url.rfind('/') > url.find("://") + 3; ++level) {
+    above.url.erase(above.url.rfind('/'));
+    const std::string name = url.substr(above.url.size() + 1);
+    Result<std::unique_ptr<BackupSession>> opened = BackupSession::open(files, above, scratch_dir, context);
+    if (!opened.ok() || find_database(opened.value()->summary(), name) == nullptr) continue;
+    request.name = name;
+    request.takes_only_one = false;
+    return std::move(opened).value();
+  }
+  return nullptr;
+}
+
+Status note_bases(FileSystem& files, const BackupSummary& summary, const RestoreReport& report, bool also_beside) {
+  const std::unique_ptr<Clock> clock = system_clock();
+  for (const RestoredDatabase& restored : report.restored) {
+    const BackedUpDatabase* const database = find_database(summary, restored.name);
+    if (database == nullptr || database->spans.empty()) continue;
+    const Position& newest = database->spans.back().last;
+    const RestoreNote note{newest, restored.state.position != newest, summary.cluster, clock->wall_ms(),
+                           clock->boot_id()};
+    note.attach(files, restored.file);
+    if (also_beside) TRY(note.write(files, restored.file));
+  }
+  return {};
+}
+
+// The archive stays beside the databases, so that a node can go on from the directory.
+Status unpack_files(const std::string& directory, bool replaces, RestoreReport& report, OperationContext& context) {
+  std::set<std::string> databases;
+  for (const RestoredDatabase& database : report.restored) databases.insert(database.name);
+  if (!databases.contains(kArchiveName)) return {};
+  report.files = TRY(context.unpack_files(directory, databases, replaces));
+  return {};
+}
+
+}  // namespace
+
+Result<FetchedStates> fetch_states(BackupSession& session, const RestoreRequest& request, const TakeRestored& take) {
+  FetchedStates fetched = TRY(request.name.empty() ? fetch_all_states(session, request.point, take)
+                                                   : fetch_one_state(session, request, take));
+  if (const std::string& damage = session.summary().damage; !damage.empty()) {
+    fetched.report.warnings.push_back("the backup's newest part cannot be read: " + damage);
+  }
+  return fetched;
+}
+
+Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request, const std::string& path,
+                                       OperationContext& context) {
+  const bool is_of_all = request.name.empty();
+  const std::string directory = is_of_all ? path : directory_of(path);
+  if (request.is_for_node) TRY(files.make_directories(directory));
+  const std::unique_ptr<RestoreTarget> target = TRY(RestoreTarget::open({.directory = directory,
+                                                                         .makes_directory = is_of_all,
+                                                                         .replaces = request.force,
+                                                                         .clears_leftovers = request.is_for_node}));
+  const auto file_of = [&](const std::string& name) { return is_of_all ? name : path.substr(path.rfind('/') + 1); };
+  if (!is_of_all) TRY(target->check(file_of(request.name)));
+  Result<std::unique_ptr<BackupSession>> opened =
+      BackupSession::open(files, request.backup, target->private_dir(), context);
+  // kExists: Litestream's own objects, which are older than ours.
+  if (request.takes_only_one && !opened.ok() &&
+      (opened.error().cause() == ErrorCause::kNoBackup || opened.error().code() == ErrorCode::kExists)) {
+    if (auto above = open_directorys_backup(files, request, target->private_dir(), context)) opened = std::move(above);
+  }
+  if (request.may_be_absent && !opened.ok() && opened.error().cause() == ErrorCause::kNoBackup) return RestoreReport();
+  const std::unique_ptr<BackupSession> session = TRY(std::move(opened));
+  std::optional<Position> newest;
+  bool is_deleted = false;
+  if (request.is_for_node) {
+    const BackedUpDatabase* const database = TRY(find_requested(session->summary(), request));
+    if (!database) return RestoreReport();
+    request.name = database->name;
+    if (!database->spans.empty()) newest = database->spans.back().last;
+    // As with Litestream, whoever asks for a removed file gets its last state.
+    is_deleted = newest && database->size_bytes == 0 && !request.point.time_ms && !request.point.txid;
+    if (is_deleted) request.point.txid = TxId{newest->txid.value - 1};
+  }
+  const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
+                        const RestoreProgress& progress) -> Status {
+    entry.file = target->path_of(file_of(entry.name));
+    TRY(target->check(file_of(entry.name)));
+    return target->stage(number, *session, state, progress);
+  };
+  FetchedStates fetched = TRY(fetch_states(*session, request, take));
+  RestoreReport& report = fetched.report;
+  if (is_deleted) report.warnings.push_back(printable(request.name) + " has been deleted; this is its last state");
+  const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
+  for (size_t i = 0; i < staged.size(); ++i) {
+    const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));
+    if (placed.ok()) {
+      report.restored.push_back(staged[i]);
+    } else {
+      report.failed.push_back({staged[i].name, placed.error()});
+    }
+  }
+  TRY(note_bases(files, session->summary(), report, request.is_for_node));
+  for (const std::string& moved : target->moved_aside())
+    report.warnings.push_back("a file that the former database has left is now " + moved);
+  if (const Status synced = target->finish(); !synced.ok()) report.error = synced.error().message();
+  if (const Status unpacked = is_of_all ? unpack_files(directory, request.force, report, context) : Status();
+      !unpacked.ok())
+    report.error = "the application's files are not restored: " + unpacked.error().message();
+  return std::move(report);
+}
+
+}  // namespace litefs

@@ -1,0 +1,106 @@
+#include "tools/cli/command_context.h"
+
+#include <sqlite3.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file_choice.h"
+#include "files/unpack.h"
+#include "tools/backup/past_archive.h"
+#include "tools/client/effective_user.h"
+#include "tools/client/progress.h"
+#include "tools/kept/kept_files.h"
+#include "tools/ltx/litefs_recovery.h"
+#include "tools/transfer/destinations.h"
+#include "tools/transfer/import_process.h"
+
+namespace litefs {
+
+CommandContext::CommandContext(const CliStreams& streams, Signals& signals, NodeClient& asked)
+    : OperationContext(asked), err_(streams.err), has_bar_(streams.err_is_terminal), signals_(signals) {
+  in_fd = streams.in_fd;
+  out_fd = streams.out_fd;
+  serves_client = is_run_by_node();
+}
+
+Status CommandContext::wait(std::chrono::milliseconds time_max) {
+  const auto until = std::chrono::steady_clock::now() + time_max;
+  for (;;) {
+    const Signals::Event event = signals_.wait(until);
+    if (event.kind == Signals::Event::Kind::kTimedOut) return {};
+    if (event.kind != Signals::Event::Kind::kSignal) continue;
+    if (!event.stops() && !event.reloads()) continue;
+    // Whoever does not want to wait for the end in order sends another.
+    signals_.release();
+    return Error(ErrorCode::kCancelled, "interrupted");
+  }
+}
+
+void CommandContext::complain(const std::string& what) { err_ << "litefs: " << what << "\n" << std::flush; }
+
+OperationContext::ShowProgress CommandContext::begin_step(const std::string& what) {
+  return std::bind_front(&Progress::update, std::make_shared<Progress>(err_, has_bar_, what));
+}
+
+Result<std::unique_ptr<ImportDestination>> CommandContext::reach(FileSystem& files, const std::string& name,
+                                                                 const std::string& answer) {
+  return command_destination(files, node, name, answer);
+}
+
+// The program's SQLite has a progress handler, by which the check can also be counted.
+Result<std::string> CommandContext::check_source(SourceDatabase& source) {
+  constexpr int kCheckSteps = 20000;  // of SQLite's virtual machine, between two looks
+  sqlite3* const db = source.connection().handle();
+  WorkStep step(*this, "checking " + source.shown_name());
+  Status interrupted;
+  std::function<int()> look = [&] {
+    interrupted = check_interrupted();
+    // Pages that SQLite had to read; it may come to some of them twice.
+    int misses = 0;
+    int high = 0;
+    sqlite3_db_status(db, SQLITE_DBSTATUS_CACHE_MISS, &misses, &high, 0);
+    step.update(static_cast<uint64_t>(misses) * source.page_size(), source.size_bytes());
+    return interrupted.ok() ? 0 : 1;
+  };
+  sqlite3_progress_handler(
+      db, kCheckSteps, [](void* given) { return (*static_cast<std::function<int()>*>(given))(); }, &look);
+  Result<std::string> checked = source.check(/*excuses_keys=*/true);
+  sqlite3_progress_handler(db, 0, nullptr, nullptr);
+  TRY(interrupted);
+  return checked;
+}
+
+Result<OperationContext::Scope> CommandContext::act_as_owner(const FileInfo& file) {
+  if (geteuid() != 0 || file.uid == 0) return Scope();
+  return Scope(TRY(EffectiveUser::become(file.uid, file.gid)));
+}
+
+OperationContext::Scope CommandContext::limit_new_files(uint32_t mode) {
+  return {nullptr, [before = umask(077 & ~mode)](void*) { umask(before); }};
+}
+
+Result<std::shared_ptr<PastDatabase>> CommandContext::open_state(BackupReader& reader, const std::string& name,
+                                                                 const RestorePoint& point,
+                                                                 const RestoreProgress& progress) {
+  return open_past_state(reader, name, point, progress);
+}
+
+Result<uint64_t> CommandContext::unpack_files(const std::string& directory, const std::set<std::string>& databases,
+                                              bool replaces) {
+  const std::unique_ptr<Archive> archive = TRY(Archive::open_for_reading(directory + "/" + kArchiveName));
+  return TRY(unpack_all(*archive, directory, databases, {replaces, [this] { return check_interrupted(); }})).files;
+}
+
+Status CommandContext::export_files(const std::string& directory, const std::string& target) {
+  return export_kept_files(directory, target, *this);
+}
+
+Status CommandContext::restore_files(const std::string& directory, const std::vector<std::string>& roots) {
+  return restore_kept_files(directory, roots, *this);
+}
+
+Status CommandContext::recover_litefs(FileSystem& files, const std::string& copy, const LitefsFiles& from) {
+  return recover_litefs_copy(files, copy, from);
+}
+
+}  // namespace litefs

@@ -1,0 +1,42 @@
+// The program `litefs` as the process that runs an operation. It prints to standard error, and ends the operation at a
+// signal. Thread rule: the main thread.
+#pragma once
+
+#include "operations/context.h"
+#include "tools/cli/cli.h"
+#include "tools/client/signals.h"
+
+namespace litefs {
+
+class CommandContext final : public OperationContext {
+ public:
+  CommandContext(const CliStreams& streams, Signals& signals, NodeClient& asked);
+
+  // For a command that prints while it works.
+  void show_no_bar() { has_bar_ = false; }
+
+  Status wait(std::chrono::milliseconds time_max) override;
+  void warn(const std::string& what) override { complain("warning: " + what); }
+  void complain(const std::string& what) override;
+  ShowProgress begin_step(const std::string& what) override;
+  bool shares_process() const override { return false; }
+  Result<std::unique_ptr<ImportDestination>> reach(FileSystem& files, const std::string& name,
+                                                   const std::string& answer) override;
+  Result<std::string> check_source(SourceDatabase& source) override;
+  Result<Scope> act_as_owner(const FileInfo& file) override;
+  Scope limit_new_files(uint32_t mode) override;
+  Result<std::shared_ptr<PastDatabase>> open_state(BackupReader& reader, const std::string& name,
+                                                   const RestorePoint& point, const RestoreProgress& progress) override;
+  Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
+                                bool replaces) override;
+  Status export_files(const std::string& directory, const std::string& target) override;
+  Status restore_files(const std::string& directory, const std::vector<std::string>& roots) override;
+  Status recover_litefs(FileSystem& files, const std::string& copy, const LitefsFiles& from) override;
+
+ private:
+  std::ostream& err_;
+  bool has_bar_;
+  Signals& signals_;
+};
+
+}  // namespace litefs

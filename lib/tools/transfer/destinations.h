@@ -1,0 +1,17 @@
+// The ways by which a command writes a database as an application does: through the node's mount, as a plain file, or
+// through the VFS as a client of a node that runs inside an application. Thread rule: the main thread.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "import/database_import.h"
+#include "operations/client/node_client.h"
+
+namespace litefs {
+
+// `answer` is the node's to import_request(). Only one destination may exist at a time.
+Result<std::unique_ptr<ImportDestination>> command_destination(FileSystem& files, NodeClient& node,
+                                                               const std::string& name, const std::string& answer);
+
+}  // namespace litefs
