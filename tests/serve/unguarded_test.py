@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -42,13 +43,6 @@ for _ in range(100):
 def add_row(path, row):
     with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as connection:
         connection.executescript(f"{CREATE}; {insert(row)}")
-
-
-def replace_with_further_row(path, row):
-    with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as connection:
-        connection.execute("VACUUM INTO ?", [str(new := path.parent.parent.parent / "new.db")])
-    add_row(new, row)
-    new.replace(path)
 
 
 def is_untroubled(node):
@@ -108,19 +102,20 @@ class Unguarded(ServeCase):
         nodes[0].until_rows([1, 2], "made.db")
         until(lambda: nodes[0].position("made.db") == nodes[1].position("made.db") and is_untroubled(nodes[1]))
 
+    def restart_primary_after(self, nodes, change):
+        node = until(lambda: primary_of(nodes))
+        node.stop()
+        until(lambda: primary_of(nodes))
+        change(node.mount / "app.db")
+        return node.start()
+
     def test_a_commit_while_the_primary_restarts_reaches_the_cluster(self):
-        nodes, rows = self.barred(3, "raft", {**QUORUM, **REFUSE}), [1]
-        for change in (add_row, replace_with_further_row):
-            rows.append(len(rows) + 1)
-            node = until(lambda: primary_of(nodes))
-            node.stop()
-            until(lambda: primary_of(nodes))
-            change(node.mount / "app.db", rows[-1])
-            node.start()
-            for each in nodes:
-                each.until_rows(rows)
-            until(lambda node=node: is_untroubled(node))
-            self.assertIn("replaced", primary_of(nodes).output("kept", "list"))
+        nodes = self.barred(3, "raft", {**QUORUM, **REFUSE})
+        former = self.restart_primary_after(nodes, lambda path: add_row(path, 2))
+        for node in nodes:
+            node.until_rows([1, 2])
+        until(lambda: is_untroubled(former))
+        self.assertIn("replaced", primary_of(nodes).output("kept", "list"))
 
     def test_such_a_commit_never_overwrites_a_later_one(self):
         former, *others = self.barred(3, "raft", {**QUORUM, **REFUSE})
@@ -134,15 +129,20 @@ class Unguarded(ServeCase):
             node.until_rows([1, 3])
         until(lambda: "was changed while the node was stopped" in others[0].litefs("status").stdout)
 
-    def test_a_file_that_is_put_on_a_stopped_replica_is_not_sent(self):
-        primary, replica, _ = self.barred(3, "raft", {**QUORUM, **REFUSE})
-        replica.stop()
-        add_row(replica.mount / "app.db", 2)
-        replica.start()
-        until(lambda: "was changed while the node was stopped" in primary.litefs("status").stdout)
-        add_row(replica.mount / "later.db", 1)  # is sent after all earlier changes
-        primary.until_rows([1], "later.db")
+    def until_set_aside(self, node, nodes):
+        until(lambda: "was changed while the node was stopped" in node.litefs("status").stdout)
+        add_row(node.mount / f"later-{node.name}.db", 1)  # is sent after all earlier changes
+        primary = primary_of(nodes)
+        primary.until_rows([1], f"later-{node.name}.db")
         self.assertEqual(primary.sql("app.db", ROWS), [(1,)])
+
+    def test_neither_a_change_on_a_replica_nor_a_seed_is_sent(self):
+        nodes = self.barred(3, "raft", {**QUORUM, **REFUSE})
+        nodes[1].stop()
+        add_row(nodes[1].mount / "app.db", 2)
+        self.until_set_aside(nodes[1].start(), nodes)
+        seed = self.plain_file(CREATE, insert(3))
+        self.until_set_aside(self.restart_primary_after(nodes, lambda path: shutil.copyfile(seed, path)), nodes)
 
     def test_an_import_with_a_position_fails_after_another_commit(self):
         primary, _ = self.barred()

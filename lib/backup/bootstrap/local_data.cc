@@ -172,7 +172,8 @@ Result<FileContent> read_file_content(FileSystem& files, const std::string& path
   const auto read = std::bind_front(&CommittedPages::read, &pages);
   const auto go_on = [](Pgno, ByteView, Checksum) { return Status(); };
   const Checksum checksum = TRY(hash_pages(pages.header.page_size, pages.size_pages, read, go_on));
-  return FileContent{checksum, pages.header.change_counter, uint64_t{pages.size_pages} * pages.header.page_size};
+  return FileContent{checksum, pages.header.change_counter, uint64_t{pages.size_pages} * pages.header.page_size,
+                     pages.header.is_wal()};
 }
 
 Result<TreeState> check_file_trees(FileSystem& files, const std::string& path, bool with_wal) {

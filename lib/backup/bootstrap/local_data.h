@@ -36,6 +36,7 @@ struct FileContent {
   Checksum checksum;  // as a position's
   uint32_t change_counter = 0;
   uint64_t size_bytes = 0;
+  bool is_wal = false;
 };
 // Both read every page. kInvalid, kCorrupt: the file is not whole, or is in the middle of a transaction.
 Result<FileContent> read_file_content(FileSystem& files, const std::string& path, bool with_wal = true);

@@ -49,6 +49,16 @@ struct PlacedFile {
   FileVerdict verdict = FileVerdict::kAsk;
 };
 
+// False if the file may be a seed or an old copy, which must not overwrite a cluster that has gone on without it.
+bool may_be_commits(const LeftFile& left) {
+  const FoundFile& found = left.found;
+  const uint64_t had_bytes = uint64_t{left.control.current.size_pages} * left.control.page_size;
+  return found.has_base && !found.may_be_crash && found.content == FoundFile::Content::kUnknown &&
+         found.choice != OnConflict::kBackup && !left.is_other_file && !left.restore && left.name != kArchiveName &&
+         left.content.is_wal && left.content.size_bytes >= had_bytes &&
+         left.content.change_counter >= left.control.change_counter;
+}
+
 class PlacedFiles {
  public:
   PlacedFiles(const NodeEnvironment& env, const Options& options, NodeFile& node)
@@ -250,8 +260,7 @@ Status PlacedFiles::act(const PlacedFile& file) {
   if (file.verdict == FileVerdict::kRestore) return give_up_unusable(left);
   if (file.verdict == FileVerdict::kCatchUp) return catch_up(left);
   ChangedFile change{.checksum = content, .name = left.name};
-  if (was_stopped_as_primary_ && left.found.has_base && !left.found.may_be_crash && !left.restore)
-    change.follows = position_text(left.position);
+  if (was_stopped_as_primary_ && may_be_commits(left)) change.follows = position_text(left.position);
   if (file.verdict != FileVerdict::kWrite) {
     report_change(env_, options_, change);
     return file.verdict == FileVerdict::kSetAside && !has_peers_ ? move_aside(left) : Status();

@@ -6,16 +6,18 @@
 // and the status goes on reporting the state.
 //
 //   the state                                               follows        is read from
-//   a change since the node was stopped as the primary      its position   the kept copy (incidents/changed_files.h)
-//   a new database that no process has open                 no database    the file
+//   commits since the node was stopped as the primary       its position   the lost state (incidents/changed_files.h)
+//   a new database that is closed, and has been left alone  no database    the file
 //
-// A change on a node that was a replica is never sent, because an entrypoint may have put its seed there.
+// A change on a node that was a replica is never sent, nor is a file that has replaced the database, because an
+// entrypoint may have put its seed there. Each state gets one answer from the primary.
 // The kept copy of a state is removed once the primary has confirmed it. A crash before that leaves a needless copy.
 //
 // Thread rule: one thread. The sending has a thread of its own.
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -40,10 +42,13 @@ class StrayCommits {
  private:
   void run();
   void look();
-  // True: nothing is left to do about it.
-  bool send_change(const ChangedFile& change);
-  Status send_new_database(const std::string& name);
-  Status upload(const std::string& file, const ChangedFile& change);
+  bool is_sendable(const std::string& name) const;
+  Status send_change(const ChangedFile& change);
+  void forget(ChangedFile change);
+  Status send_new_database(const std::string& name, const FileInfo& file);
+  // `write` makes a file of the state. An error of `check` ends the upload.
+  Status upload(const ChangedFile& change, const std::function<Status(const std::string& path)>& write,
+                const std::function<Status()>& check);
   bool is_settled(const std::string& name, const Status& sent);
   Result<std::optional<KeptCopy>> kept_copy_of(const ChangedFile& change);
   bool remove_copy_of(const ChangedFile& change);
