@@ -114,6 +114,10 @@ Json Json::base64(std::string_view bytes) {
 
 Json Json::parse(std::string_view text) { return Json(json_loadb(text.data(), text.size(), 0, nullptr)); }
 
+Json Json::parse_exactly(std::string_view text) {
+  return Json(json_loadb(text.data(), text.size(), JSON_ALLOW_NUL, nullptr));
+}
+
 std::optional<Json> Json::parse_written(std::string_view text) {
   if (text.empty()) return Json();
   const std::string fit = fit_for_jansson(text);
@@ -143,6 +147,21 @@ std::vector<Json> Json::items() const {
   items.reserve(size());
   for (size_t i = 0; i < size(); ++i) items.push_back(at(i));
   return items;
+}
+
+std::vector<std::pair<std::string, Json>> Json::members() const {
+  std::vector<std::pair<std::string, Json>> members;
+  for (void* one = json_object_iter(value_.get()); one; one = json_object_iter_next(value_.get(), one))
+    members.emplace_back(json_object_iter_key(one), Json(json_incref(json_object_iter_value(one))));
+  return members;
+}
+
+std::optional<int64_t> Json::integer() const {
+  return json_is_integer(value_.get()) ? std::optional<int64_t>(json_integer_value(value_.get())) : std::nullopt;
+}
+
+std::optional<double> Json::real() const {
+  return json_is_real(value_.get()) ? std::optional(json_real_value(value_.get())) : std::nullopt;
 }
 
 std::string Json::text() const {

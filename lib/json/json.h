@@ -26,6 +26,8 @@ class Json {
   static Json array(const std::vector<Json>& items);
   static Json base64(std::string_view bytes);
   static Json parse(std::string_view text);
+  // Also takes strings with zero bytes, as a feed's rows have them.
+  static Json parse_exactly(std::string_view text);
   // Reads what a JsonWriter wrote: numbers have 64 bits without a sign, and strings have any bytes, which text() gives
   // back. Of two members with one key the last counts. An empty text is null. Nothing: the text is no JSON.
   static std::optional<Json> parse_written(std::string_view text);
@@ -38,12 +40,17 @@ class Json {
   // Of an array.
   size_t size() const;
   std::vector<Json> items() const;
+  // Of an object, in the text's order.
+  std::vector<std::pair<std::string, Json>> members() const;
   bool is_null() const;
   bool is_object() const;
   bool is_true() const;
   std::string text() const;
   // Reads a string of digits too.
   uint64_t number() const;
+  // Nothing: the value is of another type. 1.0 is a real.
+  std::optional<int64_t> integer() const;
+  std::optional<double> real() const;
   // Decodes a string of base64.
   std::string bytes() const;
 
