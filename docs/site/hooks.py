@@ -1,7 +1,8 @@
 """Lets MkDocs build a site from pages that are written to be read in the repository.
 
 The navigation is taken from the index page, so that there is one list of pages. Each file or folder outside docs/
-that a page links to gets a page below source/, so that the site needs no other host.
+that a page links to gets a page below source/, so that the site needs no other host. The page of a public header
+is its reference, which is generated from its comments.
 """
 
 import json
@@ -13,6 +14,7 @@ from typing import Any
 
 DOCS = Path(__file__).resolve().parents[1]
 TOP = DOCS.parent
+PUBLIC_HEADERS = TOP / "lib/include/litefs"
 LINK = re.compile(r"(?<=\]\()(?!https?:)[^)#\s]+")
 PAGE_SUFFIX = ".md"
 SOURCE_PAGES = tempfile.TemporaryDirectory(prefix="litefs-site-")
@@ -35,6 +37,21 @@ def with_site_links(text: str, path: Path) -> str:
     return LINK.sub(lambda link: os.path.relpath(place_of((path.parent / link[0]).resolve()), folder), text)
 
 
+def reference_of(header: str) -> str:
+    """Each comment that begins a line becomes a section, with the declarations up to the next blank line outside braces."""
+    page = ""
+    for comment, code in re.findall(r"(?ms)^/\*\*(.*?)\*/\n(.*?)(?=^/\*\*|^#endif|^inline |\Z)", header):
+        text = re.sub(r"(?m)^ \* ?", "", comment).strip()
+        text = re.sub(r"(?m)^@file .*|@brief |@[{}]", "", text)
+        text = re.sub(r"(?m)^(?:@param(?:\[\w+\])? (\w+) +)", r"\n`\1`: ", text)
+        text = re.sub(r"(?m)^(Errors:|Threads:)", r"\n\1", text).replace("@return", "\nReturns").replace("@name", "##")
+        code = "" if "@file" in comment else re.sub(r"(?ms)^ private:.*?(?=^};)", "", code).replace("LITEFS_API ", "").strip()
+        name = re.search(r"(?:class(?: \[\[\w+\]\])?|struct|using) (\w+) [{=:]|(\w+)\)?\(", code)
+        page += f"### {name[1] or name[2]}\n\n" if name else ""
+        page += text.replace("<", "&lt;") + "\n\n" + (f"```\n{code}\n```\n\n" if code else "")
+    return page
+
+
 def source_page(path: Path) -> tuple[str, list[Path]]:
     """Returns the page that shows a file or folder, and the paths that this page links to."""
     title = f"# {path.relative_to(TOP)}\n\n"
@@ -43,6 +60,8 @@ def source_page(path: Path) -> tuple[str, list[Path]]:
         text = title + "".join(f"- [`{name}`]({path.name}/{name})\n" for name in names)
     elif path.suffix == PAGE_SUFFIX:
         text = path.read_text(encoding="utf-8")
+    elif path.parent == PUBLIC_HEADERS:
+        return f"# {path.name}\n\n{reference_of(path.read_text(encoding='utf-8'))}", []
     else:
         fence = "`" * 8
         return f"{title}{fence}\n{path.read_text(encoding='utf-8', errors='replace')}\n{fence}\n", []

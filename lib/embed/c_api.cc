@@ -41,6 +41,12 @@ int result_of(ErrorCode code) {
   return LITEFS_INTERNAL;
 }
 
+// Like errno, it exists once for each thread.
+std::pair<int, std::string>& last_failure() {
+  thread_local std::pair<int, std::string> failure;
+  return failure;
+}
+
 // A cancelled wait has ended as at its deadline.
 int fail_with(litefs_node& node, const Error& error) {
   if (error.code() == ErrorCode::kTimedOut && is_wait_cancelled())
@@ -177,6 +183,7 @@ void litefs_node::set_before_close(std::function<Status()> before_close) {
 }
 
 int litefs_node::fail(int result, const std::string& message) {
+  last_failure() = {result, message};
   MutexLock lock(mutex_);
   message_ = message;
   return result;
@@ -278,6 +285,11 @@ const char* litefs_message(litefs_node* node) {
   } catch (...) {
     return "";
   }
+}
+
+const char* litefs_last_message(int result) {
+  if (result == LITEFS_FORKED) return kForked;
+  return last_failure().first == result ? last_failure().second.c_str() : litefs_result_text(result);
 }
 
 void litefs_free(void* memory) { std::free(memory); }

@@ -1,6 +1,11 @@
 # What other builds find the installed library by: its headers, the pkg-config file and the CMake package.
-install_headers('../include/litefs/litefs.h', '../include/litefs/litefs.hpp',
-  '../include/litefs/operations.h', subdir: 'litefs')
+foreach name : ['litefs.h', 'litefs.hpp', 'node.hpp', 'operations.h', 'options.hpp', 'results.hpp', 'testing.hpp',
+    'values.hpp', 'watch.h']
+  install_headers('../include/litefs' / name, subdir: 'litefs')
+endforeach
+foreach name : ['connection.hpp', 'database.hpp', 'node.hpp', 'opened_node.hpp', 'settings.hpp']
+  install_headers('../include/litefs/detail' / name, subdir: 'litefs/detail')
+endforeach
 
 # Of libuv, only the package libuv-static knows the archive's name: libuv_a.a before 1.45, and libuv.a since.
 has_uv_static = uv_dep.type_name() == 'pkgconfig' and dependency('libuv-static', version: uv_dep.version(),

@@ -22,7 +22,7 @@ mv "$scratch/staging$configured" "$prefix"
 pc=$(find "$prefix" -name litefs.pc)
 
 headers=$(cd "$prefix/include" && find . ! -type d | sort | tr '\n' ' ')
-[ "$headers" = "./litefs/litefs.h ./litefs/litefs.hpp ./litefs/operations.h " ] || fail "headers: $headers"
+[ "$headers" = "$(cd "$source/lib/include" && find . ! -type d | sort | tr '\n' ' ')" ] || fail "headers: $headers"
 [ -x "$prefix/bin/litefs" ] || fail "the program litefs is not installed"
 [ "$("$prefix/bin/litefs" version | head -1 | grep -c '[0-9]')" = 1 ] || fail "the installed litefs does not run"
 for file in man/man1/litefs.1 man/man1/litefs-mount.1 bash-completion/completions/litefs.bash \
@@ -54,7 +54,7 @@ run() {
 }
 
 cd "$scratch"
-cp "$source/examples/c/guestbook.c" "$source/examples/cpp/kv.cc" "$source/examples/cpp/line_server.h" .
+cp "$source/examples/c/guestbook.c" "$source"/examples/cpp/* .
 LC_ALL=C
 export LC_ALL
 built=0
@@ -76,6 +76,9 @@ if ls "$libraries"/liblitefs.a > /dev/null 2>&1; then
   ${CC:-cc} -std=c99 -o static/guestbook guestbook.c $(pkg --static --cflags --libs)
   ${CXX:-c++} -std=c++17 -o static/kv kv.cc $(pkg --static --cflags --libs)
   run static
+  # The archive has classes with the names of the public ones.
+  ${CXX:-c++} -std=c++20 -Werror -Wall -Wextra -pedantic -o static/orders orders.cc $(pkg --static --cflags --libs)
+  orders_run static/orders
   built=1
 fi
 [ $built = 1 ] || fail "no library is installed"

@@ -28,7 +28,7 @@ libraries=${pc%/pkgconfig/litefs.pc}
 sed -i "s|^prefix=.*|prefix=$prefix|" "$pc"
 export PKG_CONFIG_PATH=$libraries/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}
 mkdir examples
-cp -r "$source"/examples/{c,cmake,static} examples
+cp -r "$source"/examples/{c,cpp,cmake,static} examples
 rm -rf examples/cmake/build examples/static/guestbook
 if grep -r -F -e "\"$source" -e "\"$build" "$libraries/cmake"; then
   fail "the CMake package has a path of the build"
@@ -44,6 +44,7 @@ quietly cmake -S examples/cmake -B cmake -DCMAKE_PREFIX_PATH="$prefix"
 quietly cmake --build cmake
 [[ $(needs cmake/guestbook) == *liblitefs.so* ]] || fail "litefs::litefs is not the shared library"
 [[ $(needs cmake/guestbook-static) != *liblitefs* ]] || fail "litefs::static is not the archive"
+orders_run cmake/orders
 replicates cmake/guestbook
 replicates cmake/guestbook-static
 

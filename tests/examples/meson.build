@@ -24,14 +24,20 @@ test('failed-build', find_program('failed_build_test.sh'), args: meson.project_s
 demo = meson.project_source_root() / 'examples/demo/run'
 if is_variable('litefs_exe') and is_variable('example_kv')
   demo_env = ['LITEFS=' + litefs_exe.full_path(), 'LITEFS_KV=' + example_kv.full_path()]
-  test('demo-no-root', find_program('demo_test.sh'), args: demo, env: demo_env, depends: [litefs_exe, example_kv],
-    timeout: test_seconds)
+  test('demo-no-root', find_program('demo_test.sh'), args: demo, env: demo_env,
+    depends: [litefs_exe, example_kv, example_orders], timeout: test_seconds)
   # With a mount where this machine can have one.
-  test('demo', find_program('bash'), args: demo, suite: 'slow', env: demo_env, depends: [litefs_exe, example_kv],
-    priority: 1, timeout: test_seconds)
+  test('demo', find_program('bash'), args: demo, suite: 'slow', env: demo_env,
+    depends: [litefs_exe, example_kv, example_orders], priority: 1, timeout: test_seconds)
 endif
 
 if is_variable('web_settings')
+  if is_variable('example_orders')
+    test('orders', python, args: files('orders_test.py'), timeout: test_seconds,
+      depends: [litefs_exe, example_orders, liblitefs_shared],
+      env: web_settings['env'] + ['LITEFS_ORDERS=' + example_orders.full_path(),
+        'LITEFS_LIBRARY=' + liblitefs_shared.full_path()])
+  endif
   test('live-list', python, args: files('live_list_test.py'), suite: 'slow', kwargs: web_settings)
   test('webapp', python, args: files('webapp_test.py'), suite: 'slow', kwargs: web_settings)
   test('webapp-deploy', python, args: files('webapp_deploy_test.py'), suite: ['slow', 'full'], kwargs: web_settings)

@@ -21,3 +21,9 @@ guestbook_replicates() {
   quietly env LITEFS_GUESTBOOK="$2" "$1" -tc='the guest book*'
   grep -q ' 1 passed' "$scratch/log" || fail "no test of the guest book has run"
 }
+
+# orders_run PROGRAM: examples/cpp/orders.cc passes its test, with one kill.
+orders_run() {
+  quietly env LITEFS_ORDERS="$(realpath "$1")" LITEFS_KILLS=1 PYTHONPATH="$source/tests" \
+    python3 -B "$source/tests/examples/orders_test.py" -k no_confirmed_order
+}

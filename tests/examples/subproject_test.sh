@@ -34,7 +34,7 @@ mkdir origin parent
 git -C "$source" ls-files -z --cached --others --exclude-standard |
   tar -C "$source" --null --files-from=- --ignore-failed-read -cf - | tar -C origin -xf -
 commit_all origin
-cp -r origin/examples/{c,meson} parent
+cp -r origin/examples/{c,cpp,meson} parent
 sed -i "s|^url = .*|url = file://$scratch/origin|" parent/meson/subprojects/litefs.wrap
 # Archives that `meson subprojects download` has fetched for this tree.
 [ ! -d "$source/subprojects/packagecache" ] || cp -r "$source/subprojects/packagecache" parent/meson/subprojects
@@ -50,6 +50,9 @@ built=$(find build/subprojects -type f -perm -u+x)
 [ -z "$built" ] || fail "built without being asked for: $built"
 grep -q -F "\"$(git -C "$scratch/origin" rev-parse --short=7 HEAD)\"" build/subprojects/litefs/lib/node/build_commit.cc ||
   fail "the library does not have its own commit"
+quietly meson configure build -Dorders=true
+quietly meson compile -C build
+orders_run build/orders
 mv build/guestbook "$scratch"
 rm -r build
 guestbook_replicates "$test_examples" "$scratch/guestbook"

@@ -31,7 +31,7 @@ const std::map<std::string, std::vector<std::string>> kFolders = {
      {"authority", "core", "status", "cluster", "primary", "replica", "failover", "forward", "incidents", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "lease", "service", "bootstrap"}},
     {"embed", {"", "guests"}},
-    {"operations", {"client", "", "transfer", "kept", "backup", "embedded"}},
+    {"operations", {"client", "", "transfer", "kept", "backup", "changes", "embedded"}},
     {"web", {"peers", ""}},
     {"tools", {"client", "ltx", "transfer", "kept", "backup", "changes", "daemon", "cli", ""}},
     {"fuse", {"kernel", "helper", "past", "fs", "databases", ""}}};

@@ -4,6 +4,10 @@ test_vfs = executable('test_vfs', files('c_api_test.cc', 'main.cc', 'vfs_test.cc
   override_options: test_options, cpp_args: test_args)
 test('vfs', test_vfs, timeout: test_seconds)
 
+test('vfs-cpp', executable('test_vfs_cpp', files('cpp_api_test.cc'), link_with: liblitefs_shared,
+  dependencies: [sqlite_dep, threads_dep, test_main_dep], include_directories: public_inc,
+  override_options: test_options, cpp_args: test_args), timeout: test_seconds)
+
 linked_tests = {}
 foreach name : ['pair', 'clients', 'fork', 'stopped', 'delete']
   linked_tests += {name: executable('test_vfs_' + name, files(name + '_test.cc'),

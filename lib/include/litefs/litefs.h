@@ -292,6 +292,14 @@ LITEFS_API void litefs_cancel_free(litefs_cancel *cancel);
  */
 LITEFS_API const char *litefs_message(litefs_node *node);
 
+/** @brief As litefs_message, but always about the calling thread's own last failure, with whichever handle.
+ *
+ * @param result  that the call has answered.
+ * @return lives until this thread's next failure; not to be freed.
+ * Errors: none. Threads: any.
+ */
+LITEFS_API const char *litefs_last_message(int result);
+
 /** @brief Frees what the library has handed out to be freed. NULL has no effect.
  *
  * Errors: none. Threads: any, at any time.

@@ -32,6 +32,22 @@ Struct sized_result() {
   return out;
 }
 
+// A walk ends only at an error. This tells the one that a callback has asked for from the others.
+class ListEnd {
+ public:
+  Status after(int callback_result) {
+    is_asked_for_ = callback_result != 0;
+    return is_asked_for_ ? Error(ErrorCode::kCancelled, "the list is ended") : Status();
+  }
+  Status result(const Status& walked) const { return is_asked_for_ ? Status() : walked; }
+
+ private:
+  bool is_asked_for_ = false;
+};
+
+// SQLite's codes of the types.
+enum CellType : int { kIntegerCell = 1, kRealCell, kTextCell, kBlobCell, kNullCell };
+
 Result<std::string> required_database(const char* name);
 // Empty for NULL. An empty name is an error, lest it stand for all databases.
 Result<std::string> database_or_all(const char* name);

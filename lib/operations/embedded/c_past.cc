@@ -59,19 +59,6 @@ Status read_range(LibraryContext& operation, const litefs_range* range, const Re
   return read_past(operation.files(), request, operation, read);
 }
 
-// A walk ends only at an error. This tells the one that a callback has asked for from the others.
-class ListEnd {
- public:
-  Status after(int callback_result) {
-    is_asked_for_ = callback_result != 0;
-    return is_asked_for_ ? Error(ErrorCode::kCancelled, "the list is ended") : Status();
-  }
-  Status result(const Status& walked) const { return is_asked_for_ ? Status() : walked; }
-
- private:
-  bool is_asked_for_ = false;
-};
-
 Status tell_history(const rows::PastRange& range, litefs_past_transaction_function each, void* context) {
   ListEnd end;
   return end.result(rows::list_history(range, [&](const rows::PastTransaction& one, const rows::ChangeCounts& all) {
@@ -88,17 +75,15 @@ Status tell_history(const rows::PastRange& range, litefs_past_transaction_functi
 }
 
 std::vector<litefs_cell> cells_of(const rows::Row* row) {
-  // SQLite's codes of the types.
-  enum : int { kInteger = 1, kFloat, kText, kBlob, kNull };
   using Type = rows::Value::Type;
   std::vector<litefs_cell> cells;
   if (row == nullptr) return cells;
   for (const rows::Value& value : *row) {
-    litefs_cell cell{kNull, 0, 0, value.bytes.c_str(), value.bytes.size()};
-    if (value.type == Type::kInteger) cell = {kInteger, value.number, 0, "", 0};
-    if (value.type == Type::kReal) cell = {kFloat, 0, value.as_real(), "", 0};
-    if (value.type == Type::kText) cell.type = kText;
-    if (value.type == Type::kBlob) cell.type = kBlob;
+    litefs_cell cell{kNullCell, 0, 0, value.bytes.c_str(), value.bytes.size()};
+    if (value.type == Type::kInteger) cell = {kIntegerCell, value.number, 0, "", 0};
+    if (value.type == Type::kReal) cell = {kRealCell, 0, value.as_real(), "", 0};
+    if (value.type == Type::kText) cell.type = kTextCell;
+    if (value.type == Type::kBlob) cell.type = kBlobCell;
     cells.push_back(cell);
   }
   return cells;

@@ -4,8 +4,8 @@
 // No message repeats the URL, the token or the server's answer, since each may hold a secret. Thread rule: one thread.
 #pragma once
 
-#include "tools/changes/delivery.h"
-#include "tools/changes/retries.h"
+#include "operations/changes/delivery.h"
+#include "operations/changes/retries.h"
 
 namespace litefs::following {
 

@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <future>
 
-#include "tools/changes/feed_follower.h"
+#include "operations/changes/feed_follower.h"
 #include "tools/changes/webhook.h"
 
 namespace litefs {
@@ -105,7 +105,11 @@ Result<int> changes_command(CliCall& call) {
   following::FeedRequest request = TRY(read_feed_request(call));
   const auto retry_for = request.ends_at_present ? kRetryWithoutFollow : std::chrono::milliseconds::max();
   std::atomic<bool> is_stopping = false;
-  const following::Patience patience{call.err(), is_stopping, TRY(call.duration("retry-for", retry_for))};
+  const following::Patience patience{
+      [&](const std::string& what) { call.err() << "litefs: " + what + "\n"
+                                                << std::flush; },
+      [&] { return is_stopping ? Error(ErrorCode::kCancelled, "interrupted") : Status(); },
+      TRY(call.duration("retry-for", retry_for))};
   following::CursorFile cursor(call.value("cursor"));
   const following::BatchLimit limit = TRY(read_batch_limit(call));
   following::Delivery delivery(TRY(choose_receiver(call, limit, patience)), limit,

@@ -1,4 +1,4 @@
-#include "tools/changes/cursor_file.h"
+#include "operations/changes/cursor_file.h"
 
 #include <fcntl.h>
 #include <sys/file.h>

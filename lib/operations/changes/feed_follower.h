@@ -2,9 +2,9 @@
 // Thread rule: one thread.
 #pragma once
 
+#include "operations/changes/delivery.h"
+#include "operations/changes/retries.h"
 #include "operations/client/node_client.h"
-#include "tools/changes/delivery.h"
-#include "tools/changes/retries.h"
 
 namespace litefs::following {
 
@@ -16,7 +16,8 @@ struct FeedRequest {
   bool ends_at_present = false;
   bool is_debezium = false;
   bool omits_empty_transactions = false;
-  bool waits_for_node = false;  // also if it has never answered
+  bool waits_for_node = false;         // also if it has never answered
+  std::function<Status()> accepted{};  // is called each time that the node begins a stream
 };
 
 // Succeeds only with `ends_at_present`. kCancelled after a stop.

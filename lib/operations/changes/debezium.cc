@@ -1,4 +1,4 @@
-#include "tools/changes/debezium.h"
+#include "operations/changes/debezium.h"
 
 #include "base/text.h"
 #include "base/time_parse.h"

@@ -1,4 +1,4 @@
-#include "tools/changes/delivery.h"
+#include "operations/changes/delivery.h"
 
 #include <algorithm>
 

@@ -10,7 +10,7 @@
 
 #include <chrono>
 
-#include "tools/changes/cursor_file.h"
+#include "operations/changes/cursor_file.h"
 
 namespace litefs::following {
 

@@ -1,9 +1,9 @@
-// Paces the attempts of `litefs changes` to reach a node or a webhook, and tells the user why they fail.
-// Thread rule: one thread. Another may set `is_stopping`.
+// Paces the attempts to reach a node or a webhook, and tells the user why they fail.
+// Thread rule: one thread.
 #pragma once
 
-#include <atomic>
-#include <ostream>
+#include <chrono>
+#include <functional>
 
 #include "base/backoff.h"
 #include "base/result.h"
@@ -11,12 +11,9 @@
 namespace litefs::following {
 
 struct Patience {
-  std::ostream& err;
-  const std::atomic<bool>& is_stopping;
+  std::function<void(const std::string&)> warn;
+  std::function<Status()> check_stop;  // kCancelled: the work is to end
   std::chrono::milliseconds failing_max;
-
-  void warn(const std::string& what) const { err << "litefs: " + what + "\n" << std::flush; }
-  Status check_stop() const { return is_stopping ? Error(ErrorCode::kCancelled, "interrupted") : Status(); }
 };
 
 class Retries {

@@ -1,4 +1,4 @@
-#include "tools/changes/retries.h"
+#include "operations/changes/retries.h"
 
 #include <thread>
 

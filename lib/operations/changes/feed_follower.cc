@@ -1,8 +1,8 @@
-#include "tools/changes/feed_follower.h"
+#include "operations/changes/feed_follower.h"
 
 #include "base/text.h"
 #include "base/text_table.h"
-#include "tools/changes/debezium.h"
+#include "operations/changes/debezium.h"
 
 namespace litefs::following {
 namespace {
@@ -51,6 +51,7 @@ class FeedFollower {
     waits_for_node_ |= stream.status() != 0;
     if (!called.ok()) return with_remedy(stream.status(), called.error());
     if (!stream.header("Content-Type").starts_with("application/x-ndjson")) return no_feed();
+    if (request_.accepted) TRY(delivered_ = request_.accepted());
     std::string line;
     for (ByteView part; !(part = TRY(stream.read())).empty();) {
       std::string_view text(reinterpret_cast<const char*>(part.data()), part.size());
@@ -67,7 +68,7 @@ class FeedFollower {
   Error with_remedy(int status, const Error& error) const {
     if (status != 409 && status != 410) return error;
     if (request_.allows_snapshot) return Error(ErrorCode::kUnavailable, error.message());
-    return error.with_message(error.message() + "; -snapshot begins again with all rows");
+    return Error(ErrorCode::kDiverged, error.message() + "; -snapshot begins again with all rows");
   }
 
   Status take(std::string_view line) {
