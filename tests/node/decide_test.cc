@@ -451,5 +451,19 @@ TEST_CASE("a primary that has begun without the bucket does not upload over comm
   CHECK(decide(evidence).verb == Verb::kFollow);
 }
 
+TEST_CASE("a failover from a voter's clone goes on with the backup, but a stranger's clone is not overwritten") {
+  const Options options = options_with_lease(LeaseType::kRaft);
+  const NodeId clone = derived_node_id(id_of_node(0), *system_random());
+  Evidence evidence{Occasion::kUpload, options, witness_of(0, {{"a", DatabaseId{1}, kLogStates[2].position()}})};
+  evidence.epoch = Epoch{4};
+  evidence.lease.roster = roster_of_three(true);
+  evidence.backup = {Presence::kPresent, kEnumeratedCluster, Epoch{3}, clone, true};
+  evidence.backup.later_commits = Presence::kPresent;
+  CHECK(decide(evidence).verb == Verb::kRefuse);
+  evidence.lease.roster.voters[1] = clone;
+  std::ranges::sort(evidence.lease.roster.voters);
+  CHECK(decide(evidence).verb == Verb::kLead);
+}
+
 }  // namespace
 }  // namespace litefs

@@ -575,8 +575,10 @@ std::string Deliberation::missing_beside_store(const Roster& roster) const {
 Objection Deliberation::check_upload() {
   const bool has_read_backup = is_in_bucket_ && !e_.is_resumed;
   if (has_read_backup || e_.is_forced || is_later_generation(e_.epoch, backup_.epoch)) return {};
-  // In a copy of a whole cluster, any node may win the election.
   const Roster& roster = e_.lease.roster;
+  // A machine that was cloned from another one, and has joined its cluster, is a node like any other.
+  if (elects_ && backup_.node != self_.node && roster.is_voter(backup_.node) && roster.is_voter(self_.node)) return {};
+  // In a copy of a whole cluster, any node may win the election.
   const auto is_its_copy = [&](NodeId voter) { return is_derived_from(voter, backup_.node); };
   const bool has_its_copy = !roster.is_voter(backup_.node) && std::ranges::any_of(roster.voters, is_its_copy);
   if (!share_a_disk(self_.node, backup_.node) && !has_its_copy) return {};
