@@ -15,7 +15,7 @@ from typing import Any
 DOCS = Path(__file__).resolve().parents[1]
 TOP = DOCS.parent
 PUBLIC_HEADERS = TOP / "lib/include/litefs"
-LINK = re.compile(r"(?<=\]\()(?!https?:)[^)#\s]+")
+LINK = re.compile(r"(?<=[^\[&]\]\()(?!https?:)[^)#\s]+")  # not C++'s [](…) or [&](…)
 PAGE_SUFFIX = ".md"
 SOURCE_PAGES = tempfile.TemporaryDirectory(prefix="litefs-site-")
 

@@ -14,6 +14,7 @@
 //   c++ -std=c++20 -pthread -o orders orders.cc $(pkg-config --cflags --libs litefs)
 #include <csignal>
 #include <iostream>
+#include <latch>
 #include <litefs/node.hpp>
 
 #include "line_server.h"
@@ -22,20 +23,19 @@ namespace {
 
 using namespace std::chrono_literals;
 
+// Under the write lock no other commit can come between, so this one has the next TXID.
+std::string write(const litefs::Database& shop, const std::string& sql, const std::vector<litefs::Value>& values = {}) {
+  const litefs::Connection db = shop.connect();
+  db.execute("BEGIN IMMEDIATE");
+  const litefs::Position position{.txid = shop.position().txid + 1};
+  db.execute(sql + "; COMMIT", values);
+  return sqlite3_changes(db) == 0 ? "ERROR there are no orders" : "OK " + to_string(position);
+}
+
 std::string answer(const litefs::Node& node, const std::string& line) try {
   const litefs::Database shop = node.database("shop.db");
-  if (line.starts_with("ADD ")) {
-    shop.connect().execute("INSERT INTO orders(item) VALUES(?)", {line.substr(4)});
-    return "OK " + to_string(shop.position());
-  }
-  if (line == "CLEAR") {
-    // Under the write lock no other commit can come between, so this one has the next TXID.
-    const litefs::Connection db = shop.connect();
-    db.execute("BEGIN IMMEDIATE");
-    const std::uint64_t txid = shop.position().txid + 1;
-    db.execute("DELETE FROM orders; COMMIT");
-    return sqlite3_changes(db) == 0 ? "ERROR there are no orders" : "OK " + to_string(litefs::Position{txid});
-  }
+  if (line.starts_with("ADD ")) return write(shop, "INSERT INTO orders(item) VALUES(?)", {line.substr(4)});
+  if (line == "CLEAR") return write(shop, "DELETE FROM orders");
   if (line.starts_with("UNDO ")) {
     return "OK " + std::to_string(shop.undo({.last = litefs::Position::parse(line.substr(5))}).restored);
   }
@@ -57,7 +57,7 @@ void print(const litefs::Transaction& transaction) {
   }
 }
 
-void serve(const std::vector<std::string>& words, const sigset_t& ending) {
+void serve(const std::vector<std::string>& words, const std::stop_token& ending) {
   const litefs::Node node({.dir = words[1],
                            .cluster = litefs::Raft{.self = words[4], .peers = {words.begin() + 5, words.end()}},
                            .durability = litefs::Durability::quorum,
@@ -72,28 +72,37 @@ void serve(const std::vector<std::string>& words, const sigset_t& ending) {
   const litefs::Task alarms = node.on_problem([](const litefs::Problem& problem) {
     if (problem.lasts) std::cerr << "problem on " + problem.node + ": " + problem.what + "\n";
   });
-  const litefs::Task live_rows = shop.subscribe({.tables = {"orders"}}, print, 10min);
+  const litefs::Task live_rows = shop.subscribe({.tables = {"orders"}}, print, {10min, ending});
   {
     const LineServer server(static_cast<std::uint16_t>(std::stoi(words[2])), [&]() -> LineServer::Answer {
       return [&](const std::string& line) { return answer(node, line); };
     });
     std::cout << "serving on 127.0.0.1:" + std::to_string(server.port()) + "\n" << std::flush;
-    int signal = 0;
-    sigwait(&ending, &signal);
+    std::latch ended(1);
+    const std::stop_callback wake(ending, [&] { ended.count_down(); });
+    ended.wait();
   }
   node.close();  // hands the role over, and throws if the backup lacks commits
+}
+
+// Call it before any thread starts, so that all block these signals.
+std::stop_token stop_at_signal() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int signal : {SIGTERM, SIGINT}) sigaddset(&signals, signal);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  const std::stop_source source;
+  std::thread([signals, source = source]() mutable {
+    if (int signal = 0; sigwait(&signals, &signal) == 0) source.request_stop();
+  }).detach();
+  return source.get_token();
 }
 
 }  // namespace
 
 int main(int argc, char** argv) try {
   if (argc < 6) throw std::invalid_argument("usage: orders DIR PORT BACKUP-URL SELF PEER...");
-  sigset_t ending;
-  sigemptyset(&ending);
-  sigaddset(&ending, SIGTERM);
-  sigaddset(&ending, SIGINT);
-  pthread_sigmask(SIG_BLOCK, &ending, nullptr);
-  serve({argv, argv + argc}, ending);
+  serve({argv, argv + argc}, stop_at_signal());
 } catch (const std::exception& error) {
   std::cerr << "orders: " << error.what() << "\n";
   return 1;

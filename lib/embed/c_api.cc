@@ -1,5 +1,6 @@
 #include "embed/c_api.h"
 
+#include <array>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -41,9 +42,15 @@ int result_of(ErrorCode code) {
   return LITEFS_INTERNAL;
 }
 
+// It has no destructor, as a host may close its node after those of the thread have run.
+struct LastFailure {
+  int result;
+  std::array<char, 4096> message;
+};
+
 // Like errno, it exists once for each thread.
-std::pair<int, std::string>& last_failure() {
-  thread_local std::pair<int, std::string> failure;
+LastFailure& last_failure() {
+  thread_local LastFailure failure;
   return failure;
 }
 
@@ -183,7 +190,9 @@ void litefs_node::set_before_close(std::function<Status()> before_close) {
 }
 
 int litefs_node::fail(int result, const std::string& message) {
-  last_failure() = {result, message};
+  LastFailure& last = last_failure();
+  last.result = result;
+  last.message[message.copy(last.message.data(), last.message.size() - 1)] = 0;
   MutexLock lock(mutex_);
   message_ = message;
   return result;
@@ -289,7 +298,8 @@ const char* litefs_message(litefs_node* node) {
 
 const char* litefs_last_message(int result) {
   if (result == LITEFS_FORKED) return kForked;
-  return last_failure().first == result ? last_failure().second.c_str() : litefs_result_text(result);
+  return last_failure().result == result && result != LITEFS_OK ? last_failure().message.data()
+                                                                : litefs_result_text(result);
 }
 
 void litefs_free(void* memory) { std::free(memory); }

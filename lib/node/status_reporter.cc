@@ -186,7 +186,8 @@ LeaseStatus StatusReporter::lease_status() {
           .forwarding = forwarding_status(parts_),
           .can_lose = what_can_be_lost(parts_.options),
           .unguarded_writers = front_end ? front_end->unguarded_writers() : std::vector<std::string>(),
-          .leads_because = roles_.reason()};
+          .leads_because = roles_.reason(),
+          .takes_writes = parts_.databases.is_primary() && parts_.gate.has_lease()};
 }
 
 void StatusReporter::add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,

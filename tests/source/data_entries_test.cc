@@ -82,6 +82,7 @@ TEST_CASE("a whole tree is removed only as a kept copy, or by the module that ha
                                                "lib/backup/bootstrap/staging.cc",
                                                "lib/tools/backup/scratch_folder.cc",
                                                "lib/operations/client/temporary_directory.h",
+                                               "lib/tools/daemon/archive_place.cc",
                                                "lib/tools/daemon/chosen_directory.cc",
                                                "lib/tools/transfer/migrate_to_litefs.cc"};
   const std::vector<ProductLine> lines =

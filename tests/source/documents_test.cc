@@ -118,7 +118,8 @@ std::vector<std::string> links_in(const std::string& document) {
   std::vector<std::string> links;
   for (size_t at = document.find("]("); at != std::string::npos; at = document.find("](", at + 1)) {
     const std::string link = document.substr(at + 2, document.find(')', at) - at - 2);
-    if (!link.starts_with("http")) links.push_back(link);
+    const bool is_lambda = at > 0 && (document[at - 1] == '[' || document[at - 1] == '&');
+    if (!link.starts_with("http") && !is_lambda) links.push_back(link);
   }
   return links;
 }

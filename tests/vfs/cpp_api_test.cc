@@ -18,7 +18,8 @@ constexpr const char* kCreate = "PRAGMA journal_mode=WAL; CREATE TABLE IF NOT EX
 
 template <class Look>
 void until(const Look& look) {
-  while (!look()) std::this_thread::sleep_for(5ms);
+  for (const auto end = std::chrono::steady_clock::now() + kLong; !look(); std::this_thread::sleep_for(5ms))
+    if (std::chrono::steady_clock::now() > end) throw std::runtime_error("the condition has not come about");
 }
 
 template <class Work>
@@ -170,6 +171,10 @@ TEST_CASE("a subscription resumes, begins with a snapshot, or says why it cannot
   for (const Kind kind : {Kind::updated, Kind::columns_added, Kind::deleted, Kind::table_dropped})
     CHECK(inbox.take().changes.at(0).kind == kind);
 
+  CHECK(code_of([&] { task = lone.app.subscribe({.since = Position()}, inbox.receiver()); }) == Errc::invalid);
+  task = lone.app.subscribe({.tables = {"none"}, .since = all.position, .all_commits = true}, inbox.receiver(), kLong);
+  for (std::uint64_t later = 1; later <= 4; ++later) CHECK(inbox.take().position.txid == all.position.txid + later);
+
   const Position other{all.position.txid, all.position.checksum ^ 1U};
   CHECK(code_of([&] { task = lone.app.subscribe({.since = other}, inbox.receiver(), kLong); }) == Errc::diverged);
   CHECK(code_of([&] { task = lone.node.database("b.db").subscribe({}, inbox.receiver(), kLong); }) == Errc::not_found);
@@ -188,6 +193,7 @@ TEST_CASE("a statement that fails leaves no transaction open") {
   CHECK(sqlite3_get_autocommit(db) != 0);
   CHECK(code_of([&] { db.execute("INSERT INTO t(x) VALUES(?)", {1, 2}); }) == Errc::invalid);
   CHECK(code_of([&] { db.execute("INSERT INTO t(x) VALUES(?)"); }) == Errc::invalid);
+  CHECK(code_of([&] { db.execute("INSERT INTO t(x) VALUES(?); /* a */ -- b", {1, 2}); }) == Errc::invalid);
   CHECK(all_of(db).empty());
   lone.node.database("a?b#%41.db").connect().execute(kCreate);
   CHECK(std::filesystem::exists(lone.top / "node0/db/a?b#%41.db"));
@@ -259,6 +265,8 @@ TEST_CASE("a wait ends at its position, its deadline or its token") {
   CHECK(blocked.get() == Errc::cancelled);
   lone.add("a");
   CHECK(!reached.take());
+  task = lone.app.async_wait_for({next.txid, lone.app.position().checksum ^ 1U}, others.receiver(), 24h);
+  CHECK(others.take() == Errc::diverged);
   task = lone.node.async_wait_until_ready(others.receiver(), kLong);
   CHECK(!others.take());
 }
@@ -285,6 +293,19 @@ TEST_CASE("a connection keeps its node open, and so may a callback") {
   until([&] { return !code_of(open); });
 }
 
+TEST_CASE("what a callback has captured is gone after a cancel or a close") {
+  const Lone lone;
+  const auto holding = [&] { return [db = lone.app.connect()](auto&&...) {}; };
+  const auto captured = std::make_shared<int>();
+  Task cancelled = lone.app.async_wait_for(
+      {1U << 30U}, [captured](auto) {}, kLong);
+  cancelled.cancel();
+  CHECK(captured.use_count() == 1);
+  const Task wait = lone.app.async_wait_for({1U << 30U}, holding(), kLong);
+  const Task roles = lone.node.on_role(holding());
+  CHECK(code_of([&] { lone.node.close(); }) != Errc::busy);
+}
+
 TEST_CASE("a close says what keeps it from succeeding") {
   const Lone lone([](Options& options) { options.settings = {{"backup.stop-timeout", "100ms"}}; });
   {
@@ -301,7 +322,7 @@ TEST_CASE("a close says what keeps it from succeeding") {
   std::filesystem::rename(lone.top / "backup", lone.top / "away");
   std::filesystem::create_symlink("/dev/null", lone.top / "backup");
   lone.add("a");
-  until([&] { return problems.take().kind == "backup"; });
+  until([&] { return problems.take().kind == "store"; });
   CHECK(!lone.node.problems(kLong).empty());
   CHECK(code_of([&] { lone.node.close(); }) == Errc::unavailable);
   CHECK(code_of([&] { lone.app.connect(); }) == Errc::cancelled);
@@ -339,9 +360,10 @@ TEST_CASE("callbacks and calls may race a close") {
 }
 
 TEST_CASE("a cluster in one process fails over, and work and subscriptions follow") {
-  testing::Cluster cluster;
+  testing::Cluster cluster(3, [](Options& options) { std::get<Raft>(options.cluster).election_timeout = 10s; });
   const Position created = commit(cluster, kCreate);
-  const Node replica = cluster.replica(kLong);
+  const std::size_t follower = cluster.index_of(Role::replica, kLong);
+  const Node replica = cluster.node(follower);
   const Database copy = replica.database("app.db");
   copy.wait_for(created, kLong);
   CHECK_THROWS_WITH(copy.connect().execute("INSERT INTO t VALUES(1, 'no')"), doctest::Contains("primary"));
@@ -363,8 +385,14 @@ TEST_CASE("a cluster in one process fails over, and work and subscriptions follo
   CHECK(all_of(copy.connect()) == "a");
   CHECK(code_of([&] { replica.database("none.db").catch_up(kLong); }) == Errc::not_found);
 
-  const std::size_t former = cluster.index_of(Role::primary, kLong);
-  cluster.fail_over(kLong);
+  // A stall may have made the subscriber's node the primary.
+  std::size_t former = 0;
+  until([&] {
+    former = cluster.index_of(Role::primary, kLong);
+    if (former == follower) code_of([&] { replica.hand_off(); });
+    return former != follower;
+  });
+  cluster.stop(former);
   commit(cluster, "INSERT OR IGNORE INTO t VALUES(2, 'b')");
   for (const char* x : {"a", "b"}) CHECK(inbox.take().changes.at(0).after.value().get<std::string>("x") == x);
   const Node returned = cluster.start(former);
@@ -372,9 +400,10 @@ TEST_CASE("a cluster in one process fails over, and work and subscriptions follo
   tasks.push_back(returned.database("app.db").async_catch_up(caught_up.receiver(), kLong));
   CHECK(!caught_up.take());
   CHECK(all_of(returned.database("app.db").connect()) == "a,b");
-  until([&] { return leaders == 1; });
+  until([&] { return leaders == 1 || returned.role() == Role::primary; });
   until([&] { return !code_of([&] { returned.promote(); }); });
   until([&] { return leaders == 0 || returned.role() != Role::primary; });  // it has no such task
+  CHECK(cluster.fail_over(kLong).database("app.db").catch_up(kLong) > first);
 }
 
 }  // namespace

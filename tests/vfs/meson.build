@@ -4,8 +4,9 @@ test_vfs = executable('test_vfs', files('c_api_test.cc', 'main.cc', 'vfs_test.cc
   override_options: test_options, cpp_args: test_args)
 test('vfs', test_vfs, timeout: test_seconds)
 
-test('vfs-cpp', executable('test_vfs_cpp', files('cpp_api_test.cc'), link_with: liblitefs_shared,
-  dependencies: [sqlite_dep, threads_dep, test_main_dep], include_directories: public_inc,
+# Without test_main_dep, whose precompiled header has the library's inner names.
+test('vfs-cpp', executable('test_vfs_cpp', files('cpp_api_test.cc'), link_with: [liblitefs_shared, test_main_lib],
+  dependencies: [sqlite_dep, threads_dep, doctest_dep], include_directories: public_inc,
   override_options: test_options, cpp_args: test_args), timeout: test_seconds)
 
 linked_tests = {}

@@ -24,6 +24,7 @@ struct Follow {
   std::vector<std::string> tables{};  ///< names or patterns; default: all
   std::optional<Position> since{};    ///< of the last transaction that you have, from any node; default: the present
   bool snapshot = false;              ///< all rows come first, unless the node can resume at `since`
+  bool all_commits = false;           ///< also those that change none of the tables, so that your `since` stays recent
 };
 
 /** @brief A transaction of Database::history(). */

@@ -52,11 +52,13 @@ enum class Errc {
 };
 
 inline const std::error_category& error_category() {
-  static const struct : std::error_category {
+  struct Category : std::error_category {
     const char* name() const noexcept override { return "litefs"; }
     std::string message(int result) const override { return litefs_result_text(result); }
-  } kCategory;
-  return kCategory;
+  };
+  // It is never destroyed, as a static Node may fail in its destructor.
+  static const Category* const kCategory = new Category;
+  return *kCategory;
 }
 
 inline std::error_code make_error_code(Errc code) { return {static_cast<int>(code), error_category()}; }
@@ -207,7 +209,7 @@ struct Transaction {
 /** @brief Something that an operator should know, on any node of the cluster. */
 struct Problem {
   std::uint64_t id = 0;
-  std::string kind{};  ///< such as "backup" or "lost-state"
+  std::string kind{};  ///< such as "store", "disk" or "node-away"
   std::string node{};  ///< the name of the node that has noticed it
   std::string what{};
   std::string remedy{};  ///< may be empty

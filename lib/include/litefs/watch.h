@@ -87,7 +87,7 @@ LITEFS_API int litefs_follow(litefs_node* node, const litefs_follow_request* req
 typedef struct litefs_incident {
   unsigned size;         /**< of what the library filled in */
   litefs_uint64 id;      /**< the same on all nodes, and after it has ended */
-  const char* kind;      /**< such as "backup" or "lost-state" */
+  const char* kind;      /**< such as "store", "disk" or "node-away" */
   const char* host_name; /**< of the node that has noticed it */
   const char* what;
   const char* remedy;   /**< empty: there is nothing to do */

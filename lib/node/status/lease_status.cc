@@ -20,7 +20,7 @@ void write_lease(JsonWriter& json, const LeaseStatus& lease) {
     json.key("refused").value(counts->refused).key("unknown").value(counts->unknown);
     json.key("taken").value(counts->taken).end_object();
   }
-  json.key("leads_because").value(lease.leads_because);
+  json.key("leads_because").value(lease.leads_because).key("takes_writes").value(lease.takes_writes);
   json.key("can_lose").value(lease.can_lose).key("unguarded_writers").begin_array();
   for (const std::string& program : lease.unguarded_writers) json.value(program);
   json.end_array().end_object();

@@ -3,7 +3,8 @@
 //   {"type": "static" | "raft" | "etcd" | "consul" | "bucket", "holder": host name or "",
 //    "durability": as the PRAGMA has it,
 //    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks",
-//    "can_lose": a sentence, "leads_because": on the primary, a clause, "unguarded_writers": [names of programs]}
+//    "can_lose": a sentence, "leads_because": on the primary, a clause, "unguarded_writers": [names of programs],
+//    "takes_writes": this node is the primary, and its lease has not run out}
 //
 // "unknown_outcomes" and "fallbacks" count commits since the node's start (commit_gate.h).
 // Thread rule: plain values, any thread.
@@ -47,6 +48,7 @@ struct LeaseStatus {
   std::string can_lose{};                        // loss.h
   std::vector<std::string> unguarded_writers{};  // FrontEnd::unguarded_writers()
   std::string leads_because{};                   // Decision::reason
+  bool takes_writes = false;
 };
 
 void write_lease(JsonWriter& json, const LeaseStatus& lease);

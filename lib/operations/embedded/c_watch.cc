@@ -1,7 +1,7 @@
 // The functions of litefs/watch.h.
 #include <algorithm>
+#include <array>
 #include <cmath>
-#include <map>
 
 #include "base/text.h"
 #include "base/time_parse.h"
@@ -23,10 +23,16 @@ constexpr std::chrono::milliseconds kPrimarySilenceMax{5000};
 
 // ---- catching up ----
 
+// A node keeps the role for a moment after its lease has run out. Release 0.4.0 tells only of the role.
+bool leads(const Json& status) {
+  const Json takes_writes = status["lease"]["takes_writes"];
+  return takes_writes.is_null() ? status["role"].text() == "primary" : takes_writes.is_true();
+}
+
 // A node that leads after the call has begun has every commit that was confirmed before.
 Result<Position> position_on_primary(LibraryContext& operation, const std::string& name) {
   const Json own = TRY(parse_answer(TRY(operation.node.status(NodeClient::no_databases())).text));
-  if (own["role"].text() == "primary") return operation.access().position(name, true);
+  if (leads(own)) return operation.access().position(name, true);
   const std::string url = own["primary"]["url"].text();
   if (url.empty()) return Error(ErrorCode::kUnavailable, "this node knows no primary");
   NodeClient primary("", TRY(parse_http_url(url)));
@@ -39,8 +45,7 @@ Result<Position> position_on_primary(LibraryContext& operation, const std::strin
     return parse_answer(TRY(http.read_all()));
   };
   const std::string view = percent_encode(status_request(NodeClient::no_databases()));
-  if (TRY(get("/status?view=" + view))["role"].text() != "primary")
-    return Error(ErrorCode::kUnavailable, url + " is not the primary");
+  if (!leads(TRY(get("/status?view=" + view)))) return Error(ErrorCode::kUnavailable, url + " is not the primary");
   return parse_txid_or_position(TRY(get("/databases/" + percent_encode(name)))["position"].text());
 }
 
@@ -101,12 +106,18 @@ class FeedRow {
 
 // 0: a later release has added it.
 int event_kind_of(const std::string& op) {
-  static const std::map<std::string, int> kKinds = {
-      {"insert", LITEFS_EVENT_INSERT}, {"update", LITEFS_EVENT_UPDATE},     {"delete", LITEFS_EVENT_DELETE},
-      {"reset", LITEFS_EVENT_RESET},   {"columns", LITEFS_EVENT_COLUMNS},   {"drop", LITEFS_EVENT_DROP},
-      {"commit", LITEFS_EVENT_COMMIT}, {"snapshot", LITEFS_EVENT_SNAPSHOT},
-  };
-  const auto found = kKinds.find(op);
+  // Not a map, as a subscription may run while the process destroys its static objects.
+  static constexpr std::array<std::pair<std::string_view, int>, 8> kKinds = {{
+      {"insert", LITEFS_EVENT_INSERT},
+      {"update", LITEFS_EVENT_UPDATE},
+      {"delete", LITEFS_EVENT_DELETE},
+      {"reset", LITEFS_EVENT_RESET},
+      {"columns", LITEFS_EVENT_COLUMNS},
+      {"drop", LITEFS_EVENT_DROP},
+      {"commit", LITEFS_EVENT_COMMIT},
+      {"snapshot", LITEFS_EVENT_SNAPSHOT},
+  }};
+  const auto* const found = std::ranges::find_if(kKinds, [&](const auto& kind) { return kind.first == op; });
   return found == kKinds.end() ? 0 : found->second;
 }
 

@@ -98,7 +98,14 @@ inline std::vector<Row> rows_of(sqlite3_stmt* statement) {
 }
 
 inline bool has_no_statement(std::string_view sql) {
-  return sql.find_first_not_of("; \t\r\n") == std::string_view::npos;
+  for (;;) {
+    sql.remove_prefix(std::min(sql.find_first_not_of("; \t\r\n\f"), sql.size()));
+    if (!sql.starts_with("--") && !sql.starts_with("/*")) return sql.empty();
+    const std::string_view comment_end = sql.starts_with("--") ? "\n" : "*/";
+    const std::size_t at = sql.find(comment_end, 2);
+    if (at == std::string_view::npos) return true;
+    sql.remove_prefix(at + comment_end.size());
+  }
 }
 
 inline std::vector<Row> execute_all(sqlite3* db, std::string_view sql, const std::vector<Value>& parameters) {
@@ -112,7 +119,7 @@ inline std::vector<Row> execute_all(sqlite3* db, std::string_view sql, const std
       throw sqlite_error(db);
     const Statement statement(prepared, sqlite3_finalize);
     sql.remove_prefix(static_cast<std::size_t>(rest - sql.data()));
-    if (!statement) continue;  // a comment
+    if (!statement) continue;
     for (int i = 1; i <= sqlite3_bind_parameter_count(prepared); ++i) {
       if (next == parameters.end()) throw Error(Errc::invalid, "the SQL has more parameters than were given");
       if (bind_value(prepared, i, *next++) != SQLITE_OK) throw sqlite_error(db);

@@ -7,8 +7,9 @@
 
 namespace litefs::inline v1::detail {
 
-// Ends with a null pointer. It points into `texts`.
+// Ends with a null pointer, and points into `texts`. Without texts its data() is null, which means all tables.
 inline std::vector<const char*> c_array(const std::vector<std::string>& texts) {
+  if (texts.empty()) return {};
   std::vector<const char*> array(texts.size() + 1);
   std::transform(texts.begin(), texts.end(), array.begin(), c_text);
   return array;
@@ -69,7 +70,7 @@ inline bool add_event(const litefs_event& event, ChangeMaker& maker, Transaction
   transaction.position = position_of(event.position);
   transaction.time = time_of(event.time_ms);
   transaction.is_gap = event.is_gap != 0;
-  return transaction.is_snapshot || !transaction.changes.empty();
+  return true;
 }
 
 inline void follow_rows(OpenedNode& node, const std::string& name, const Follow& follow, const std::stop_token& stop,
@@ -87,7 +88,9 @@ inline void follow_rows(OpenedNode& node, const std::string& name, const Follow&
       [&](const litefs_event& event) {
         if (stop.stop_requested()) throw Error(Errc::cancelled, "the subscription has ended");
         if (event.kind == LITEFS_EVENT_READY) ready();
-        if (add_event(event, maker, transaction)) receive(std::exchange(transaction, {}));
+        if (!add_event(event, maker, transaction)) return;
+        const Transaction whole = std::exchange(transaction, {});
+        if (follow.all_commits || whole.is_snapshot || !whole.changes.empty()) receive(whole);
       });
 }
 
@@ -149,6 +152,9 @@ inline Task Database::async_catch_up(Done done, const Wait& wait) const {
 inline Task Database::subscribe(Follow follow, std::function<void(const Transaction&)> receive,
                                 const Wait& wait) const {
   constexpr std::chrono::milliseconds kLookEvery{50};
+  // To the C interface, zero means the present.
+  if (follow.since && follow.since->txid == 0 && !follow.snapshot)
+    throw Error(Errc::invalid, "`since` is zero; a subscription that begins with nothing needs `snapshot`");
   const auto started = std::make_shared<std::promise<void>>();
   std::future<void> start = started->get_future();
   const detail::Call call(*node_, wait);

@@ -38,14 +38,27 @@ inline bool& is_in_callback() {
 
 // The life of one Task.
 struct Job {
-  // Waits for the callback, unless that is the caller.
+  // Runs the user's callback, or returns false if its wait is not over.
+  using Step = std::function<bool(Job&)>;
+
+  // True: the job is over, and what the callback has captured is destroyed.
+  bool advance() {
+    const std::lock_guard lock(running);
+    const std::shared_ptr<const Step> held = step;  // the callback may end its own job
+    if (held && !stop.stop_requested() && !(*held)(*this)) return false;
+    step.reset();
+    return true;
+  }
+  // Waits for the callback and destroys it, unless that is the caller.
   void end() {
     stop.request_stop();
     const std::lock_guard lock(running);
+    const std::shared_ptr<const Step> ended = std::move(step);
   }
 
   std::stop_source stop;
   std::recursive_mutex running;
+  std::shared_ptr<const Step> step;
   std::thread thread;  // none if it shares that of the waits
   std::mutex failure_mutex;
   std::exception_ptr failure;
@@ -55,8 +68,6 @@ struct Job {
 struct Changes {
   struct Pending {
     std::shared_ptr<Job> job;
-    // Runs the user's callback if the wait is over. The argument says that the deadline has passed.
-    std::function<bool(bool)> finish;
     Clock::time_point deadline;
     std::shared_ptr<void> at_stop;  // wakes the thread
   };
@@ -101,7 +112,8 @@ class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
   void log_failure(const std::string& of) const;
 
  private:
-  Task admit();
+  Task admit(Job::Step step);
+  void start_serving_waits();
   void run(Job& job, const std::function<void()>& work) const;
   void stop();
   static void serve_waits(const std::stop_token& stop, const std::shared_ptr<Changes>& changes);
@@ -122,6 +134,7 @@ class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
   unsigned connections_ = 0;
   std::stop_source cancel_calls_;
   std::vector<std::weak_ptr<Job>> jobs_;
+  std::atomic<bool> is_told_of_commits_{false};
   std::jthread waits_;
 };
 
@@ -245,10 +258,11 @@ inline void OpenedNode::log_failure(const std::string& of) const {
   }
 }
 
-inline Task OpenedNode::admit() {
+inline Task OpenedNode::admit(Job::Step step) {
   Task task;
   task.node_ = shared_from_this();
   task.job_ = std::make_shared<Job>();
+  task.job_->step = std::make_shared<const Job::Step>(std::move(step));
   const std::lock_guard lock(mutex_);
   if (!takes_tasks_) throw Error(Errc::cancelled, "the node is closed");
   if (jobs_.size() == jobs_.capacity()) std::erase_if(jobs_, [](const auto& job) { return job.expired(); });
@@ -269,40 +283,43 @@ inline void OpenedNode::run(Job& job, const std::function<void()>& work) const {
 }
 
 inline Task OpenedNode::start(std::function<void(std::stop_token)> work) {
-  Task task = admit();
-  const std::lock_guard not_yet(task.job_->running);
-  task.job_->thread = std::thread([node = task.node_, job = task.job_, work = std::move(work)] {
-    const std::lock_guard lock(job->running);
-    if (!job->stop.stop_requested()) node->run(*job, [&] { work(job->stop.get_token()); });
+  Task task = admit([this, work = std::move(work)](Job& job) {
+    run(job, [&] { work(job.stop.get_token()); });
+    return true;
   });
+  const std::lock_guard not_yet(task.job_->running);
+  task.job_->thread = std::thread([node = task.node_, job = task.job_] { job->advance(); });
   return task;
 }
 
+// It holds no mutex meanwhile: litefs_on_transaction() waits for a change of role, whose stop callbacks may call us.
+inline void OpenedNode::start_serving_waits() {
+  enter();
+  const std::shared_ptr<void> entered(nullptr, [this](void*) { leave(); });
+  const auto moved = [](void* changes, const char*, const litefs_position*) { static_cast<Changes*>(changes)->note(); };
+  if (!is_told_of_commits_) check(litefs_on_transaction(handle(), moved, changes_.get()));
+  is_told_of_commits_ = true;
+  const std::lock_guard lock(mutex_);
+  if (!waits_.joinable()) waits_ = std::jthread(serve_waits, changes_);
+}
+
 inline Task OpenedNode::start_wait(std::function<int(litefs_node*)> ask, Done done, const Wait& wait) {
-  Task task = admit();
-  Changes::Pending pending{task.job_, nullptr, Clock::now() + wait.timeout.value_or(kWaitDefault), nullptr};
-  pending.finish = [this, job = task.job_.get(), ask = std::move(ask), done = std::move(done),
-                    stop = wait.stop](bool is_late) {
+  const Clock::time_point deadline = Clock::now() + wait.timeout.value_or(kWaitDefault);
+  start_serving_waits();
+  Task task = admit([this, ask = std::move(ask), done = std::move(done), stop = wait.stop, deadline](Job& job) {
     const int result = stop.stop_requested() ? LITEFS_CANCELLED : ask(handle());
     // A replica with another history may yet take the primary's.
-    if (!is_late && (result == LITEFS_TIMED_OUT || result == LITEFS_DIVERGED)) return false;
+    int role = LITEFS_ROLE_STARTING;
+    if (result == LITEFS_DIVERGED) litefs_role(handle(), &role);
+    const bool may_come = result == LITEFS_TIMED_OUT || (result == LITEFS_DIVERGED && role != LITEFS_ROLE_PRIMARY);
+    if (may_come && Clock::now() < deadline) return false;
     const std::shared_ptr<OpenedNode> self = shared_from_this();  // the callback may destroy its task
-    run(*job, [&] { done(result == LITEFS_OK ? std::error_code() : make_error_code(static_cast<Errc>(result))); });
+    run(job, [&] { done(result == LITEFS_OK ? std::error_code() : make_error_code(static_cast<Errc>(result))); });
     return true;
-  };
+  });
   const std::function<void()> wake = [changes = changes_.get()] { changes->note(); };
-  pending.at_stop = std::make_shared<std::stop_callback<std::function<void()>>>(wait.stop, wake);
-  {
-    const std::lock_guard lock(mutex_);
-    if (!takes_tasks_) throw Error(Errc::cancelled, "the node is closed");
-    if (!waits_.joinable()) {
-      const auto moved = [](void* changes, const char*, const litefs_position*) {
-        static_cast<Changes*>(changes)->note();
-      };
-      check(litefs_on_transaction(handle(), moved, changes_.get()));
-      waits_ = std::jthread(serve_waits, changes_);
-    }
-  }
+  Changes::Pending pending{task.job_, deadline,
+                           std::make_shared<std::stop_callback<std::function<void()>>>(wait.stop, wake)};
   const std::lock_guard lock(changes_->mutex);
   changes_->added.push_back(std::move(pending));
   ++changes_->count;
@@ -326,10 +343,7 @@ inline void OpenedNode::serve_waits(const std::stop_token& stop, const std::shar
       seen = changes->count;
       waits.splice(waits.end(), changes->added);
     }
-    waits.remove_if([](Changes::Pending& wait) {
-      const std::lock_guard lock(wait.job->running);
-      return wait.job->stop.stop_requested() || wait.finish(Clock::now() >= wait.deadline);
-    });
+    waits.remove_if([](const Changes::Pending& wait) { return wait.job->advance(); });
   }
 }
 

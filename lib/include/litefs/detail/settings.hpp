@@ -67,12 +67,13 @@ inline Settings settings_of(const Options& options) {
     if (!value.empty()) settings.emplace_back(key, value);
   };
   set("lease.hostname", options.name);
-  set("security.secret", options.secret);
+  // As a list, since a plain value in brackets would be read as YAML.
+  if (!options.secret.empty()) set("security.secret", yaml_list({options.secret}));
   set("http.addr", options.listen);
   if (const std::optional<Durability> level = options.durability)
     set("durability.level", level == Durability::async ? "async" : level == Durability::quorum ? "quorum" : "backup");
   set("backup.url", options.backup.url);
-  set("backup.key", options.backup.key);
+  if (!options.backup.key.empty()) set("backup.key", yaml_list({options.backup.key}));
   if (!options.backup.url.empty()) set("backup.restore-if-empty", options.backup.restores_if_empty ? "true" : "false");
   if (!options.feeds.empty()) set("changes.databases", yaml_list(options.feeds));
   if (options.forwards_writes) set("replica-writes", "forward");
