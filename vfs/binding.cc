@@ -30,7 +30,9 @@ Result<Binding::DatabasePath> Binding::database_path(const std::string& name) co
   }
   std::optional<FileName> file = error ? std::nullopt : file_at(path);
   if (!file) {
-    return Error(ErrorCode::kInvalid, "it does not lie in " + access_.root() + ", where this node's databases are");
+    return Error(ErrorCode::kInvalid,
+                 "it does not lie in " + access_.root() +
+                     ", where this node's databases are; file:PATH?vfs=unix names a file that is not replicated");
   }
   TRY(check_database_name(path.substr(access_.root().size() + 1)));
   return DatabasePath{path, asked.lexically_normal() != path};

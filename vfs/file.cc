@@ -112,7 +112,7 @@ bool is_to_be_confirmed(const State& database) {
 }
 
 void mark_commit(State& database) {
-  if (is_to_be_confirmed(database)) database.mark = database.binding->access().mark_commit();
+  if (is_to_be_confirmed(database)) database.mark = database.binding->access().mark_commit(database.name.database);
 }
 
 // SQLite has committed, and in WAL mode has released its write lock. It still hands an error to its caller.
@@ -231,7 +231,8 @@ int lock_file(sqlite3_file* f, int level) {
   auto lock = [&] { return methods_of(f).xLock(real_of(f), level); };
   const int code = level == SQLITE_LOCK_SHARED ? apart_from_others(f, lock) : lock();
   // The node keeps a database's former file locked for good (db/files/outgoing_file.h), so waiting is of no use.
-  if (code == SQLITE_BUSY && level == SQLITE_LOCK_SHARED && of(f)->has_moved()) return SQLITE_CANTOPEN;
+  if (code == SQLITE_BUSY && level == SQLITE_LOCK_SHARED && of(f)->has_moved())
+    return refuse(SQLITE_CANTOPEN, state.name.text(), "the database was deleted or replaced; open a new connection");
   if (code != SQLITE_OK) return code;
   const bool plays_back = level == SQLITE_LOCK_EXCLUSIVE && state.level < SQLITE_LOCK_RESERVED;
   state.level = std::max(state.level, level);
@@ -259,7 +260,8 @@ Status set_durability(State& state, const char* words) {
     state.durability->reset();
     return {};
   }
-  if (state.binding->is_guest()) return Error(ErrorCode::kUnsupported, "with 'litefs serve' only its configuration sets it");
+  if (state.binding->is_guest())
+    return Error(ErrorCode::kUnsupported, "with 'litefs serve' only its configuration sets it");
   const Options& options = state.binding->options();
   Durability wanted = options.durability.wanted_of(state.name.database);
   TRY(wanted.set_words(words));

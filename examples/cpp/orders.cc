@@ -72,6 +72,7 @@ void serve(const std::vector<std::string>& words, const std::stop_token& ending)
   const litefs::Task alarms = node.on_problem([](const litefs::Problem& problem) {
     if (problem.lasts) std::cerr << "problem on " + problem.node + ": " + problem.what + "\n";
   });
+  shop.wait_for_table("orders", {10min, ending});
   const litefs::Task live_rows = shop.subscribe({.tables = {"orders"}}, print, {10min, ending});
   {
     const LineServer server(static_cast<std::uint16_t>(std::stoi(words[2])), [&]() -> LineServer::Answer {

@@ -236,9 +236,14 @@ Result<OpenOptions> read_open_options(const litefs_options& callers) {
   std::memcpy(&given, &callers, std::min<size_t>(callers.size, sizeof given));
   if (given.log_level < 0 || given.log_level > LITEFS_LOG_ERROR)
     return invalid_options("log_level is none of LITEFS_LOG_…");
-  const ConfigLayers layers = TRY(layers_of(given));
+  ConfigLayers layers = TRY(layers_of(given));
   std::map<std::string, int> key_lines;
   ConfigReport report = check_layers(layers, context_of_process(), key_lines);
+  if (given.default_listen && !key_lines.contains("http.addr")) {
+    layers.settings.push_back({"default_listen", "http.addr", literal_value(given.default_listen)});
+    key_lines.clear();
+    report = check_layers(layers, context_of_process(), key_lines);
+  }
   judge_command_keys(key_lines, given.config_path != nullptr, report);
   TRY(errors_of(layers, report));
   TRY(check_required(given, report));

@@ -279,8 +279,8 @@ Result<Bytes> answer(NodeCalls& node, const ipc::WaitReady& message) {
   TRY(node.wait_ready(std::chrono::milliseconds(std::min<uint64_t>(message.timeout_ms, UINT32_MAX))));
   return Bytes();
 }
-Result<Bytes> answer(NodeCalls& node, const ipc::MarkCommit& /*message*/) {
-  const CommitMark mark = node.mark_commit();
+Result<Bytes> answer(NodeCalls& node, const ipc::MarkCommit& message) {
+  const CommitMark mark = node.mark_commit(message.database);
   Bytes bytes;
   ByteWriter out(bytes);
   out.varint(mark.terms);

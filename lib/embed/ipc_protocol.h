@@ -91,7 +91,8 @@ struct WaitReady {
 };
 // Answers CommitMark's terms as a varint, and is_primary as u8.
 struct MarkCommit {
-  static auto fields(auto&) { return std::tie(); }
+  std::string database;
+  static auto fields(auto& self) { return std::tie(self.database); }
 };
 struct ConfirmCommit {
   std::string database;
@@ -220,7 +221,7 @@ Result<IpcConnection> decode_hello(ByteView message);
 
 struct IpcState {
   NodeRole role = NodeRole::kStarting;
-  bool candidate = false;  // what the owner's options say
+  bool candidate = false;     // what the owner's options say
   bool may_capture = false;   // Node's
   bool asks_commits = false;  // each commit is to send BeforeCommit
   std::string primary_hostname;

@@ -44,6 +44,14 @@ std::string lack_of_replicas(const NodeStatus& status) {
   return "";
 }
 
+// `own` is null if another process runs the node, which goes on.
+Status check_shared(const std::shared_ptr<EmbeddedNode>& own) {
+  const std::string name = own ? own->node().unshared_database() : "";
+  if (name.empty()) return {};
+  return Error(ErrorCode::kUnavailable,
+               "the replicas may lack the last commits of '" + name + "', and none is connected");
+}
+
 // Of all databases.
 Result<PositionList> all_positions(const NodeOwner& owner) {
   PositionList positions;
@@ -136,7 +144,7 @@ void NodeAccess::end() {
 
 Status NodeAccess::stop(std::chrono::milliseconds timeout) {
   const bool is_primary = own_node() && role() == NodeRole::kPrimary;
-  const Status replicated = is_primary ? wait_for_replicas(SteadyClock::now() + timeout) : Status();
+  const Status replicated = is_primary ? wait_for_replicas(SteadyClock::now() + timeout) : check_shared(own_node());
   end();
   const std::shared_ptr<EmbeddedNode> own = own_node();
   std::string lacks = replicated.ok() ? "" : replicated.error().message();
@@ -386,13 +394,13 @@ bool NodeAccess::confirms_commits(const std::string& name) const {
   return wanted.waits() || wanted.in_backup;
 }
 
-Result<CommitMark> NodeAccess::mark_commit() {
-  return with_owner([](const NodeOwner& owner) -> Result<CommitMark> {
+Result<CommitMark> NodeAccess::mark_commit(const std::string& name) {
+  return with_owner([&](const NodeOwner& owner) -> Result<CommitMark> {
     CommitMark mark;
     if (owner.node) {
-      mark = owner.node->mark_commit();
+      mark = owner.node->mark_commit(name);
     } else {
-      const Bytes answer = TRY(owner.client->call({ipc::MarkCommit()}));
+      const Bytes answer = TRY(owner.client->call({ipc::MarkCommit{name}}));
       ByteReader in(answer, "a commit's mark");
       mark.terms = TRY(in.varint());
       mark.is_primary = TRY(in.u8()) != 0;
@@ -426,9 +434,7 @@ Status NodeAccess::wait_for_replicas(SteadyClock::time_point until) {
     static_cast<void>(position(database.name, true).ok());  // the backup tells of what cannot be captured
   for (;; std::this_thread::sleep_for(kReplicasLookEvery)) {
     const NodeStatus now = TRY(status());
-    const std::shared_ptr<EmbeddedNode> own = own_node();
-    if (now.peers.empty() && own && !own->node().node_file().replicas().empty())
-      return Error(ErrorCode::kUnavailable, "the replicas may lack the last commits, as none is connected");
+    if (now.peers.empty()) return check_shared(own_node());
     const std::string lack = lack_of_replicas(now);
     if (lack.empty()) return {};
     if (SteadyClock::now() >= until || is_wait_cancelled()) return Error(ErrorCode::kTimedOut, lack);

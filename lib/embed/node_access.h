@@ -78,11 +78,11 @@ class NodeAccess final : private NodeListener {
   Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
   // Whether a commit is to wait for confirm_commit(), unless its connection has a durability of its own.
   bool confirms_commits(const std::string& name) const;
-  Result<CommitMark> mark_commit();
+  Result<CommitMark> mark_commit(const std::string& name);
   // kOutcomeUnknown, whatever the reason is.
   Status confirm_commit(const std::string& name, const Result<CommitMark>& mark);
-  // Waits until the connected replicas have what is committed. An error: they have not, or none of the node's replicas
-  // is connected.
+  // Waits until the connected replicas have what is committed. An error: they have not, or they have left before
+  // they had it.
   Status wait_for_replicas(std::chrono::steady_clock::time_point until);
   // A connection of this process has opened the database by another VFS.
   void report_bypass(const std::string& name);

@@ -156,15 +156,17 @@ Status NodeCalls::sync_backup(const std::string& name, std::chrono::milliseconds
   return !synced.ok() && is_wait_cancelled() ? wait_cancelled() : synced;
 }
 
-CommitMark NodeCalls::mark_commit() {
+// A handoff ends the role first, and then lets the transactions that are under way commit here.
+CommitMark NodeCalls::mark_commit(const std::string& name) {
   const OutputGate::Stamp stamp = node_->outputs().stamp();
-  return {.terms = stamp.terms, .is_primary = stamp.is_primary};
+  const std::shared_ptr<Database> database = node_->store().find(name);
+  return {.terms = stamp.terms, .is_primary = stamp.is_primary || (database && node_->captures(*database))};
 }
 
 Status NodeCalls::confirm_commit(const std::string& name, const CommitMark& mark, std::chrono::milliseconds timeout) {
   // The capture and the copies have the timeout each.
   const auto until = std::chrono::steady_clock::now() + 2 * timeout + kReadableMax;
-  const CommitMark now = mark_commit();
+  const CommitMark now = mark_commit(name);
   if (mark.terms > now.terms) return Error(ErrorCode::kInvalid, "the commit's mark is not of this node");
   // The primary confirms a forwarded commit before it answers.
   if (!mark.is_primary && !now.is_primary && mark.terms == now.terms) return {};

@@ -49,7 +49,7 @@ class NodeCalls {
   Status wait_position(const std::string& name, const Position& wanted, std::chrono::milliseconds timeout);
   // As BackupControl::sync(); an empty name means all databases. kUnsupported: no backup is configured.
   Status sync_backup(const std::string& name, std::chrono::milliseconds timeout);
-  CommitMark mark_commit();
+  CommitMark mark_commit(const std::string& name);
   // Waits until what the database has committed since the mark has reached its durability level, as a response of the
   // proxy would (node/output_gate.h). After an error the commit may last or not.
   Status confirm_commit(const std::string& name, const CommitMark& mark, std::chrono::milliseconds timeout);

@@ -34,8 +34,9 @@ Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) 
       TRY(SourceDatabase::open(access.files(), job.file, SqliteConnection::Mode::kReadWrite, job.file));
   const std::string warning = TRY(source->check_while([&] { return check_cancelled(job); }));
   if (!warning.empty()) access.log().warning("an import is checked only in part").kv("detail", warning);
+  const Result<CommitMark> mark = access.mark_commit(job.name);
   TRY(import_into(target, *source, options));
-  return {};
+  return access.confirms_commits(job.name) ? access.confirm_commit(job.name, mark) : Status();
 }
 
 }  // namespace

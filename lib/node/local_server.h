@@ -25,7 +25,7 @@ namespace litefs {
 
 class LocalServer {
  public:
-  static constexpr size_t kProgramsMax = 16;
+  static constexpr size_t kProgramsMax = 128;
   static constexpr size_t kExportsMax = 16;
   static constexpr size_t kTasksMax = 16;
 

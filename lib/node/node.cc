@@ -173,8 +173,8 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
   static_cast<void>(environment.files.remove_if_there(options.data_dir + "/" + kMountLinkName).ok());
   std::unique_ptr<DeadMounts> dead_mounts =
       TRY(DeadMounts::open(environment.files, environment.clock, options.data_dir + "/mounts"));
-  auto node =
-      std::unique_ptr<Node>(new Node(environment, now, options, {std::move(node_file), std::move(dead_mounts), was_served}));
+  auto node = std::unique_ptr<Node>(
+      new Node(environment, now, options, {std::move(node_file), std::move(dead_mounts), was_served}));
   TRY(node->start_loop(predecessor_max));
   return node;
 }
@@ -437,6 +437,19 @@ bool Node::reaches_primary() const { return roles_->reaches_primary(); }
 std::string Node::primary_url() { return roles_->primary_url(); }
 std::optional<int64_t> Node::lag_ms() { return roles_->lag_ms(); }
 ApplicationState Node::application() const { return roles_->application(); }
+
+std::string Node::unshared_database() {
+  const PrimaryTracker& tracker = roles_->tracker();
+  if (!is_primary() && !(was_primary() && tracker.may_be_ahead())) return "";
+  if (node_file_->replicas().empty() && !followers_->has_had_any()) return "";
+  for (const std::shared_ptr<Database>& database : store_->all()) {
+    const DatabaseInfo info = database->info();
+    const bool is_from_others = info.commits == 0 && tracker.has_followed();
+    if (info.size_pages != 0 && !is_from_others && !followers_->was_received(info.name, info.position.txid))
+      return info.name;
+  }
+  return "";
+}
 
 bool Node::captures(const Database& database) const {
   return database.captures() || (is_primary() && !database.is_replica());

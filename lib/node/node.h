@@ -138,6 +138,8 @@ class Node {
   std::string primary_hostname();
   // Whether this is a replica that is connected to the primary, or to its replication.source.
   bool reaches_primary() const;
+  // A database whose last commit no other node is known to have received. Empty: there is none, or the node is alone.
+  std::string unshared_database();
   // The URL at which this node looks for the primary, or has found it last.
   std::string primary_url();
   // Milliseconds behind the primary; 0 on the primary, nothing while unknown.

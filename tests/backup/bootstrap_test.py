@@ -84,7 +84,7 @@ class OneNode(BootstrapCase):
         old.stop()
         self.new_store()
         self.assert_refuses(self.node(cluster=cluster), "cluster.id says that the cluster exists")
-        self.assertEqual(self.node().start().logged("WARN there is no backup, so this node begins empty"), 1)
+        self.assertEqual(self.node().start().logged("WARN the backup has no data, so this node begins empty"), 1)
         self.new_store()
         self.back_up(old).start().until_logged("has uploaded to another backup before")
 

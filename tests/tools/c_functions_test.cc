@@ -42,7 +42,7 @@ const std::map<std::string, std::string> kCFunctions = {
     {"undelete", "litefs_undelete"},
     {"import", "litefs_import"},
     {"export", "litefs_export"},
-    {"delete", "litefs_delete"},
+    {"delete", "litefs_delete_confirmed"},
     {"handoff", "litefs_handoff"},
     {"promote", "litefs_promote"},
     {"cluster list", "litefs_list_members"},

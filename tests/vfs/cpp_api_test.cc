@@ -1,8 +1,10 @@
 // litefs/node.hpp, as an application uses it: with the shared library, and without any header of ours but the public
 // ones.
 #include <doctest/doctest.h>
+#include <sys/wait.h>
 
 #include <atomic>
+#include <fstream>
 #include <future>
 #include <limits>
 #include <litefs/testing.hpp>
@@ -232,6 +234,10 @@ TEST_CASE("databases go out, come in, and come back") {
   const Lone lone;
   CHECK(lone.add("a") == lone.app.export_to(lone.top / "copy.db", kLong));
   lone.add("b");
+  {
+    const std::ifstream is_open(lone.top / "copy.db");
+    CHECK(code_of([&] { lone.app.import_from(lone.top / "copy.db", kLong); }) == Errc::busy);
+  }
   lone.app.import_from(lone.top / "copy.db", kLong);
   CHECK(all_of(lone.app.connect()) == "a");
   const KeptCopy kept = lone.node.kept_copies(kLong).at(0);
@@ -306,11 +312,98 @@ TEST_CASE("what a callback has captured is gone after a cancel or a close") {
   CHECK(code_of([&] { lone.node.close(); }) != Errc::busy);
 }
 
+TEST_CASE("tasks take no signals, and a child of fork() may destroy them") {
+  const Lone lone;
+  Inbox<int> is_blocked;
+  const auto tell = [&](auto...) {
+    sigset_t mask;
+    pthread_sigmask(SIG_BLOCK, nullptr, &mask);
+    is_blocked.put(sigismember(&mask, SIGTERM));
+  };
+  Task roles = lone.node.on_role(tell);
+  Task wait = lone.node.async_wait_until_ready(tell, kLong);
+  CHECK(is_blocked.take() + is_blocked.take() == 2);
+  std::optional<Connection> db = lone.app.connect();
+  const pid_t child = fork();
+  if (child == 0) {
+    roles.cancel();
+    wait.cancel();
+    db.reset();
+    _exit(0);
+  }
+  int status = -1;
+  CHECK(waitpid(child, &status, 0) == child);
+  CHECK(status == 0);
+}
+
+TEST_CASE("a replica of another cluster has not caught up") {
+  const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = std::string(64, 'a'); });
+  Options options{.dir = lone.top / "other", .secret = std::string(64, 'a'), .log = nullptr};
+  Node(options).database("app.db").connect().execute(std::string(kCreate) + "; INSERT INTO t(x) VALUES('old')");
+  options.cluster = ReplicaOf{lone.node.address()};
+  const Database stranger = Node(options).database("app.db");
+  until([&] {
+    try {
+      stranger.catch_up(1s);
+    } catch (const Error& error) {
+      return std::string_view(error.what()).find("not in the cluster") != std::string_view::npos;
+    }
+    throw std::logic_error("it has caught up");
+  });
+}
+
+TEST_CASE("a node opens no port unasked") {
+  const Lone lone([](Options& options) { options.config_text = "data: {retention: 1h}"; });
+  CHECK(lone.node.address().empty());
+  CHECK(!Lone([](Options& options) { options.config_text = "http: {addr: '127.0.0.1:0'}"; }).node.address().empty());
+}
+
+TEST_CASE("a close fails if the replica has left without the last commit, and only then") {
+  for (const bool writes_alone : {false, true}) {
+    const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = std::string(64, 'a'); });
+    const Node replica({.dir = lone.top / "replica",
+                        .secret = std::string(64, 'a'),
+                        .cluster = ReplicaOf{lone.node.address()},
+                        .log = nullptr});
+    replica.database("app.db").wait_for_table("t", kLong);
+    lone.app.connect().execute("PRAGMA litefs_durability='replicas=1,timeout=10m'; INSERT INTO t(x) VALUES('a')");
+    CHECK_THROWS_WITH(lone.node.hand_off(), doctest::Contains("has no port"));
+    replica.close();
+    until([&] { return lone.app.connect().execute("SELECT * FROM litefs_replicas").empty(); });
+    if (writes_alone) lone.add("b");
+    CHECK(code_of([&] { lone.node.close(); }) == (writes_alone ? Errc::unavailable : std::error_code()));
+  }
+}
+
+TEST_CASE("a commit that a handoff overtakes still waits for its level") {
+  const testing::Cluster cluster(3, [](Options& options) {
+    std::get<Raft>(options.cluster).election_timeout = 10s;
+    options.durability = Durability::backup;
+    options.settings = {{"backup.stop-timeout", "100ms"}, {"durability.timeout", "1s"}};
+    options.log = nullptr;
+  });
+  commit(cluster, kCreate);
+  const Node primary = cluster.primary(kLong);
+  const Connection db = primary.database("app.db").connect();
+  const std::filesystem::path top = std::filesystem::path(sqlite3_db_filename(db, "main")).parent_path() / "../..";
+  std::filesystem::rename(top / "backup", top / "away");
+  std::filesystem::create_symlink("/dev/null", top / "backup");
+  db.execute("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES('a')");
+  const auto handoff = std::async([&] { return code_of([&] { primary.hand_off(); }); });
+  until([&] {
+    return handoff.wait_for(0s) == std::future_status::ready ||
+           primary.status(kLong).json.find("\"takes_writes\":true") == std::string::npos;
+  });
+  CHECK(code_of([&] { db.execute("COMMIT"); }));
+}
+
 TEST_CASE("a close says what keeps it from succeeding") {
   const Lone lone([](Options& options) { options.settings = {{"backup.stop-timeout", "100ms"}}; });
   {
     const Connection db = lone.app.connect();
+    const Task ended = lone.node.on_role([](auto...) {});
     CHECK(code_of([&] { lone.node.close(); }) == Errc::busy);
+    CHECK(ended.failure() != nullptr);
   }
   Inbox<std::error_code> inside;
   const Task closer = lone.node.on_role([&](Role, auto) { inside.put(code_of([&] { lone.node.close(); })); });
@@ -361,11 +454,11 @@ TEST_CASE("callbacks and calls may race a close") {
 
 TEST_CASE("a cluster in one process fails over, and work and subscriptions follow") {
   testing::Cluster cluster(3, [](Options& options) { std::get<Raft>(options.cluster).election_timeout = 10s; });
-  const Position created = commit(cluster, kCreate);
+  commit(cluster, kCreate);
   const std::size_t follower = cluster.index_of(Role::replica, kLong);
   const Node replica = cluster.node(follower);
   const Database copy = replica.database("app.db");
-  copy.wait_for(created, kLong);
+  copy.wait_for_table("T", kLong);
   CHECK_THROWS_WITH(copy.connect().execute("INSERT INTO t VALUES(1, 'no')"), doctest::Contains("primary"));
   CHECK(replica.members(kLong).size() == 3);
 

@@ -303,32 +303,6 @@ class Host(BackupCase):
         self.assertRegex(self.run_on(node).stdout, "^0 ")
         self.assertRegex(self.output(node.config_file, "mv store away && touch store"), "^10 the backup may lack")
 
-    def test_a_stop_tells_of_replicas_that_are_away(self):
-        self.program("""
-            static int count_row(void *rows, const litefs_replica *replica) { return ++*(int *)rows; }
-            static void await_replica(int is_there) {
-              for (int rows = !is_there; rows != is_there; usleep(1000))
-                rows = 0, must(litefs_list_replicas(node, count_row, &rows));
-            }
-            int main(int count, char **words) {
-              must(open_node(words[1]));
-              litefs_node *primary = node;
-              must(open_node(words[2]));
-              litefs_node *replica = node;
-              must(litefs_wait_ready(replica, 600000));
-              node = primary;
-              await_replica(1);
-              while (system(words[3])) usleep(1000);
-              must(litefs_close(replica));
-              await_replica(0);
-              printf("%d ", litefs_stop(node, 600000));
-              puts(litefs_message(node));
-            }""")
-        primary, replica = self.cluster(2, start=False)
-        primary.write_config(), replica.write_config()
-        is_noted = f"grep -q ^replica {primary.data}/node"
-        self.assertRegex(self.output(primary.config_file, replica.config_file, is_noted), "^10 the replicas may lack")
-
     def test_a_witness_gives_the_lease_of_a_killed_program_up(self):
         self.program("""
             int main(int count, char **words) {

@@ -181,7 +181,7 @@ int transfer(litefs_node* node, Call& call) {
   const litefs_undelete_request back{sizeof back, database, ids[0], call.flag("force")};
   if (call.verb == "import") return litefs_import(node, &in, say_transferred, nullptr, control);
   if (call.verb == "export") return litefs_export(node, &out, say_transferred, nullptr, control);
-  if (call.verb == "delete") return litefs_delete(node, database);
+  if (call.verb == "delete") return litefs_delete_confirmed(node, database, call.flag("force"), control);
   if (call.verb == "undelete") return litefs_undelete(node, &back, say_transferred, nullptr, control);
   if (call.verb == "export_kept") return litefs_export_kept(node, ids[0], call.text("file"), control);
   if (call.verb == "restore_kept")

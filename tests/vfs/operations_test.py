@@ -260,6 +260,10 @@ class Nodes(LinkedCase):
         self.assertEqual(self.rows_in(self.restore("app.db")), [1])
         node.app.ok("import", database="app.db", file=self.file_with(7))
         self.assertEqual(self.rows_in(self.restore("app.db")), [7])
+        node.output("import", "-name", "app.db", self.file_with(8))
+        self.assertEqual(self.rows_in(self.restore("app.db")), [8])
+        self.assertEqual(node.request("/import?name=app.db", "POST", self.file_with(9).read_bytes()).status, 200)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [9])
 
     def test_damage_is_an_error(self):
         node = self.backed_up_node().start()

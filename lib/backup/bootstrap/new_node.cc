@@ -222,7 +222,7 @@ Status NewNode::act(const Decision& decision, const Evidence& evidence, const st
     (!files_.empty() ? env_.log.info("there is no backup yet, so this node begins with its files")
      : is_new_cluster
          ? env_.log.info("there is no backup yet, so this node of a new cluster begins empty")
-         : env_.log.warning("there is no backup, so this node begins empty; if it had data, check the URL"))
+         : env_.log.warning("the backup has no data, so this node begins empty; if it had data, check the URL"))
         .kv("url", options_.backup.url);
     return {};
   }

@@ -195,11 +195,13 @@ typedef struct litefs_options {
    * once, and not when the lease has run out. litefs_close ends the child. Default: the environment variable
    * LITEFS_WITNESS. Without that, or with "", there is no witness. */
   const char *witness_program;
+  /** As `listen`, but only if nothing else sets http.addr. "none" keeps a node from opening a port unasked. */
+  const char *default_listen;
 } litefs_options;
 
 /** @brief The value to begin with. */
 #define LITEFS_OPTIONS_INIT \
-  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+  { (unsigned)sizeof(litefs_options), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 /** @brief Opens a node, recovers its databases, and begins to replicate.
  *

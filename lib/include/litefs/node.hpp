@@ -7,8 +7,9 @@
  * - Each of these objects, and each Task, keeps its node open. So none can dangle.
  * - Any thread may use a Node or a Database, and several at once. Copies stand for the same node.
  * - Failures are thrown as litefs::Error. A call that waits takes a Wait as its last argument.
- * - After fork() the child may neither use nor destroy any of them: let it end by exec or _exit().
- * - Callbacks run on threads of the library. They may call any function but Node::close().
+ * - After fork() the child may not use any of them. Destroying them there does nothing.
+ * - Callbacks run on threads of the library, which block signals; children that they start inherit that mask. They may
+ *   call any function but Node::close().
  *
  * This header uses only the C interface. The caveats at the top of litefs.h hold here too.
  */
@@ -81,7 +82,7 @@ class Database {
   const std::string& name() const { return name_; }
 
   /** On the primary this makes the database if it is missing. A replica waits up to ten seconds for a new cluster's
-   * first database, and throws Errc::not_found for one that it lacks: see wait_until_exists(). */
+   * first database, and throws Errc::not_found for one that it lacks: see wait_for_table(). */
   Connection connect(std::stop_token stop = {}) const;
   /** A read-only connection to an earlier state, which is read from the backup. */
   Connection connect_at(const Moment& moment, std::stop_token stop = {}) const;
@@ -93,8 +94,8 @@ class Database {
   void wait_for(const Position& position, const Wait& wait = {}) const;
   /** The same without blocking. All such waits of a node share one thread, so `done` should only post its result. */
   Task async_wait_for(const Position& position, Done done, const Wait& wait = {}) const;
-  /** Waits until this node has the database's first commit. */
-  void wait_until_exists(const Wait& wait = {}) const;
+  /** Waits until this node has the database, with a table or view of that name. */
+  void wait_for_table(const std::string& table, const Wait& wait = {}) const;
   /** Waits until this node has all that the primary has committed so far. Use it before a read that must be current. */
   Position catch_up(const Wait& wait = {}) const;
   /** The same without blocking. It takes a thread meanwhile. */
@@ -119,12 +120,13 @@ class Database {
   /** Writes a state of the backup to a new file; by default the newest. */
   Restored restore_to(const std::filesystem::path& file, const Moment& moment = {}, const Wait& wait = {}) const;
 
-  /** Replaces the content by that of a SQLite file, in one transaction, and keeps a copy of the former content. */
+  /** Replaces the content by that of a SQLite file, in one transaction, and keeps a copy of the former content.
+   * Errc::busy: this process has that file open. With another page size, all connections must be opened anew. */
   Position import_from(const std::filesystem::path& file, const Wait& wait = {}) const;
   /** Writes the present state to a new SQLite file. Writers go on meanwhile. */
   Position export_to(const std::filesystem::path& file, const Wait& wait = {}) const;
   /** Deletes the database on all nodes. No connection may have it open. False: there is none. */
-  bool remove() const;
+  bool remove(const Wait& wait = {}) const;
   /** Brings a removed database back. */
   Position undelete(const Wait& wait = {}) const;
 
@@ -166,7 +168,7 @@ class Node {
   Task on_role(std::function<void(Role, const std::string& primary)> told) const;
   /** Runs `work` on a thread of its own each time this node becomes the primary. Its token is stopped when the node
    * loses the role. That can come late, but a former primary's commits fail. If it throws, it is run again a second
-   * later. */
+   * later. If several processes share the node, it runs in each that asks. */
   Task while_primary(std::function<void(std::stop_token)> work) const;
   /** Makes this node the primary, by asking the present one for a handoff. */
   void promote(std::stop_token stop = {}) const;

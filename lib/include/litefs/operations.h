@@ -440,7 +440,7 @@ typedef void (*litefs_transferred_function)(void* context, const litefs_transfer
 typedef struct litefs_import_request {
   unsigned size; /**< sizeof(litefs_import_request) */
   const char* database;
-  const char* file;  /**< outside of DATA/db. No connection of this process may have it open */
+  const char* file;  /**< outside of DATA/db. LITEFS_BUSY if this process has it open */
   int keeps_present; /**< the state that is replaced becomes a kept copy */
 } litefs_import_request;
 
@@ -474,6 +474,14 @@ typedef struct litefs_export_request {
  */
 LITEFS_API int litefs_export(litefs_node* node, const litefs_export_request* request, litefs_transferred_function take,
                              void* context, const litefs_control* control);
+
+/** @brief Deletes a database on all nodes, as `litefs delete`. Unlike litefs_delete, it waits for the durability level.
+ *
+ * @param force  also if the node has no room to keep the last state for litefs_undelete.
+ * Errors: as litefs_delete; LITEFS_NO_SPACE.
+ */
+LITEFS_API int litefs_delete_confirmed(litefs_node* node, const char* database, int force,
+                                       const litefs_control* control);
 
 typedef struct litefs_undelete_request {
   unsigned size;        /**< sizeof(litefs_undelete_request) */

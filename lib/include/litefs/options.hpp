@@ -31,7 +31,8 @@ struct Primary {
   std::string self{};  ///< "HOST:PORT" at which the replicas reach it
 };
 
-/** @brief This node follows a Primary. It opens no port unless Options::listen names one. */
+/** @brief This node follows a Primary. It opens no port unless Options::listen names one, which it needs to take over.
+ */
 struct ReplicaOf {
   std::string primary{};  ///< "HOST:PORT"
 };
@@ -65,12 +66,13 @@ inline void log_to_stderr(LogLevel level, std::string_view line) {
 struct Options {
   /** The data directory, on a local disk. It is made if it is missing. Each node needs its own. */
   std::filesystem::path dir{};
-  /** What other nodes call this one. Default: its `self`, or else the machine's name. */
+  /** What Node::primary() answers on the others, so it may be your clients' address for this node. Default: its `self`,
+   * or else the machine's name. */
   std::string name{};
   /** The same on all nodes, from `litefs secret new` or `openssl rand -hex 32`. It turns TLS on. Default: the variable
    * LITEFS_SECRET. Without a secret, anyone who reaches the port can read and replace the databases. */
   std::string secret{};
-  /** Default: a single node without a port, unless the configuration says otherwise. */
+  /** Default: a single node. It opens no port unless `listen` or http.addr names one, or there is a `config_file`. */
   std::variant<std::monostate, Raft, Bucket, Primary, ReplicaOf> cluster{};
   /** "HOST:PORT" or ":PORT". Default: the port of `self`, on all addresses unless `self` is a loopback one. */
   std::string listen{};

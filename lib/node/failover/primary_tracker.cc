@@ -64,6 +64,7 @@ void PrimaryTracker::publish() {
     may_be_ahead_ = true;
   } else if (follows && replica_->connected() && replica_->lag_ms().value_or(INT64_MAX) < now_ms - last_primary_ms_) {
     may_be_ahead_ = false;
+    has_followed_ = true;
   }
   const bool is_named = !replica_->connected() && !primary_.hostname.empty();
   std::string hostname = replica_->primary() && !is_named ? replica_->primary()->hostname : primary_.hostname;

@@ -37,6 +37,8 @@ class PrimaryTracker {
   // Whether this node may have commits of its own that the next primary lacks: it has been the last primary that it
   // knows of, and has not caught up with another one or with the backup since. Any thread.
   bool may_be_ahead() const { return may_be_ahead_; }
+  // Whether it has caught up with another primary since its start.
+  bool has_followed() const { return has_followed_; }
   void caught_up_with_backup() { may_be_ahead_ = false; }
   // Notes what other threads may ask for: .primary and .lag.
   void publish();
@@ -81,6 +83,7 @@ class PrimaryTracker {
   int promises_ = 0;  // that are being stored
   int64_t last_primary_ms_ = 0;
   std::atomic<bool> may_be_ahead_{parts_.node.epochs().seen_of == parts_.node.node()};
+  std::atomic<bool> has_followed_{false};
 
   Mutex mutex_;
   std::string primary_hostname_ GUARDED_BY(mutex_);

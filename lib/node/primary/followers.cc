@@ -11,6 +11,7 @@ void Followers::joined(const NodeIdentity& replica) {
     const Follower follower{
         {replica.node, replica.hostname, replica.url}, replica.is_candidate, replica.filter.takes_all()};
     replicas_.insert_or_assign(replica.node, Replica{follower, replica.filter});
+    has_had_any_ = true;
   }
   end_met_waits();
 }
@@ -26,7 +27,10 @@ void Followers::compared(NodeId replica, Positions lacked, Positions unsent) {
 // What it has acknowledged counts no longer: it may come back without it.
 void Followers::left(NodeId replica) {
   MutexLock lock(mutex_);
-  replicas_.erase(replica);
+  const auto departed = replicas_.extract(replica);
+  if (!departed) return;
+  for (const auto& [name, acknowledged] : departed.mapped().databases)
+    received_by_departed_[name] = std::max(received_by_departed_[name], acknowledged.received);
 }
 
 void Followers::synced(NodeId replica, uint64_t stamp) {
@@ -61,8 +65,7 @@ TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId recei
   TxId to_sync;
   end_waits({}, [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
     if (waiting.need.name != name) return false;
-    if (waiting.need.durability.durable && durable < waiting.need.txid)
-      to_sync = std::max(to_sync, waiting.need.txid);
+    if (waiting.need.durability.durable && durable < waiting.need.txid) to_sync = std::max(to_sync, waiting.need.txid);
     return is_met_locked(waiting.need);
   });
   return to_sync;
@@ -86,6 +89,20 @@ bool Followers::has_all(NodeId node, const Positions& positions) {
     if (!has(node, {.name = name, .txid = position.txid})) return false;
   }
   return true;
+}
+
+bool Followers::has_had_any() {
+  MutexLock lock(mutex_);
+  return has_had_any_;
+}
+
+bool Followers::was_received(const std::string& name, TxId txid) {
+  MutexLock lock(mutex_);
+  for (const auto& [node, replica] : replicas_) {
+    if (has(node, {.name = name, .txid = txid})) return true;
+  }
+  const auto departed = received_by_departed_.find(name);
+  return departed != received_by_departed_.end() && departed->second >= txid;
 }
 
 bool Followers::has(NodeId node, const Need& need) const {
@@ -180,6 +197,7 @@ void Followers::expire(int64_t now_ms) {
 void Followers::open() {
   MutexLock lock(mutex_);
   is_open_ = Status();
+  received_by_departed_.clear();
 }
 
 void Followers::close(const Error& why) {

@@ -55,6 +55,10 @@ class Followers {
   // Whether that node is this one, or a synced follower that has acknowledged these.
   bool has_all(NodeId node, const Positions& positions);
 
+  bool has_had_any();
+  // Whether a replica has acknowledged this since open(), even if it has left.
+  bool was_received(const std::string& name, TxId txid);
+
   // A quorum is a majority of each of these sets: of two while the voters change. None: there is no quorum now.
   // An empty set has no majority, but a write that also waits for the backup passes over it.
   void set_voters(std::vector<Voters> sets);
@@ -100,6 +104,8 @@ class Followers {
   const NodeId self_;
   Mutex mutex_;
   std::map<NodeId, Replica> replicas_ GUARDED_BY(mutex_);
+  std::map<std::string, TxId> received_by_departed_ GUARDED_BY(mutex_);
+  bool has_had_any_ GUARDED_BY(mutex_) = false;
   std::vector<Voters> voters_ GUARDED_BY(mutex_);
   std::list<Waiting> waiting_ GUARDED_BY(mutex_);  // commits, and rounds of the output gate
   Status is_open_ GUARDED_BY(mutex_);

@@ -5,6 +5,7 @@
 #include "operations/embedded/c_call.h"
 #include "operations/kept/kept_export.h"
 #include "operations/kept/kept_restore.h"
+#include "operations/transfer/delete.h"
 #include "operations/transfer/export.h"
 #include "operations/transfer/undelete.h"
 
@@ -30,6 +31,17 @@ Result<std::string> outside_path(LibraryContext& operation, const char* file) {
   return Error(ErrorCode::kInvalid, path + " lies among the node's databases; name a file elsewhere");
 }
 
+// Closing any descriptor of a file ends all POSIX locks that the process has on it, and so those of its connections.
+Status check_not_open_here(const std::string& file) {
+  std::error_code unknown;
+  if (!std::filesystem::is_regular_file(file, unknown)) return {};
+  for (const auto& descriptor : std::filesystem::directory_iterator("/proc/self/fd", unknown)) {
+    if (std::filesystem::equivalent(descriptor, file, unknown))
+      return Error(ErrorCode::kBusy, "this process has " + file + " open: close it, then import it");
+  }
+  return {};
+}
+
 Result<KeptCopy> kept_copy_named(LibraryContext& operation, const char* id) {
   TRY(check_given(id != nullptr, "id"));
   return find_kept_copy(TRY(list_kept_copies(operation.files(), operation.node)), id);
@@ -46,6 +58,7 @@ int litefs_import(litefs_node* node, const litefs_import_request* request, litef
     const std::string name = TRY(required_database(request->database));
     const std::string file = TRY(outside_path(operation, request->file));
     TRY(operation.check_vfs());
+    TRY(check_not_open_here(file));
     const ImportRequest import{file, name, operation.settings().wait, request->keeps_present != 0};
     return tell_transferred(import_database(operation.files(), import, operation), operation, take, context);
   });
@@ -59,6 +72,13 @@ int litefs_export(litefs_node* node, const litefs_export_request* request, litef
     const std::string file = TRY(outside_path(operation, request->file));
     return tell_transferred(export_database(operation.files(), {name, file, request->force != 0}, operation), operation,
                             take, context);
+  });
+}
+
+int litefs_delete_confirmed(litefs_node* node, const char* database, int force, const litefs_control* control) {
+  return run_c_operation(node, control, [&](LibraryContext& operation) -> Status {
+    TRY(delete_confirmed(operation.files(), TRY(required_database(database)), force != 0, operation));
+    return {};
   });
 }
 

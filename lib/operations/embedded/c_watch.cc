@@ -9,6 +9,7 @@
 #include "embed/c_api.h"
 #include "litefs/watch.h"
 #include "node/status/situation.h"
+#include "node/status/status.h"
 #include "operations/changes/feed_follower.h"
 #include "operations/embedded/c_call.h"
 #include "tls/crypto.h"
@@ -42,10 +43,16 @@ Result<Position> position_on_primary(LibraryContext& operation, const std::strin
   const auto get = [&](const std::string& target) -> Result<Json> {
     TRY(http.begin("GET", target));
     TRY(http.answer());
-    return parse_answer(TRY(http.read_all()));
+    const std::string text = TRY(http.read_all());
+    if (text.starts_with(kStatusStarting)) return Error(ErrorCode::kUnavailable, url + " is starting");
+    return parse_answer(text);
   };
   const std::string view = percent_encode(status_request(NodeClient::no_databases()));
-  if (!leads(TRY(get("/status?view=" + view)))) return Error(ErrorCode::kUnavailable, url + " is not the primary");
+  const Json other = TRY(get("/status?view=" + view));
+  if (!leads(other)) return Error(ErrorCode::kUnavailable, url + " is not the primary");
+  // Positions of two clusters do not compare. A new node has no cluster yet.
+  if (other["cluster_id"].text() != own["cluster_id"].text())
+    return Error(ErrorCode::kUnavailable, "this node is not in the cluster of " + url + "; its status says why");
   return parse_txid_or_position(TRY(get("/databases/" + percent_encode(name)))["position"].text());
 }
 

@@ -7,35 +7,13 @@
 #include "embed/cancellation.h"
 #include "embed/node_access.h"
 #include "import/vfs_destination.h"
-#include "operations/client/sync_mark.h"
+#include "operations/transfer/confirmed_destination.h"
 
 namespace litefs {
 namespace {
 
 // The caller's wish to cancel is no event, so it is asked for.
 constexpr std::chrono::milliseconds kAskCallerEvery{50};
-
-// For a level that the destination's commit does not wait for, as a large one would miss durability.timeout.
-class ConfirmedDestination final : public ImportDestination {
- public:
-  ConfirmedDestination(std::unique_ptr<ImportDestination> vfs, NodeClient& node, std::chrono::milliseconds wait)
-      : vfs_(std::move(vfs)), mark_(node), wait_(std::min<std::chrono::milliseconds>(wait, std::chrono::hours(1))) {}
-
-  std::string path() const override { return vfs_->path(); }
-  Result<std::unique_ptr<SqliteConnection>> connect() override { return vfs_->connect(); }
-
-  Result<std::string> position() override {
-    std::string position = TRY(vfs_->position());
-    const Status synced = mark_.wait(std::to_string(wait_.count()) + "ms");
-    if (synced.ok()) return position;
-    return synced.error().with_context("it is committed, but not confirmed");
-  }
-
- private:
-  const std::unique_ptr<ImportDestination> vfs_;
-  SyncMark mark_;
-  const std::chrono::milliseconds wait_;
-};
 
 }  // namespace
 
@@ -118,7 +96,7 @@ OperationContext::ShowProgress LibraryContext::begin_step(const std::string& wha
 Result<std::unique_ptr<ImportDestination>> LibraryContext::reach(FileSystem& /*files*/, const std::string& name,
                                                                  const std::string& /*answer*/) {
   std::unique_ptr<ImportDestination> vfs = TRY(vfs_destination(access_, name));
-  if (!access_.confirms_commits(name)) return vfs;
+  if (!access_.confirms_commits(name) && !access_.is_guest()) return vfs;
   return std::unique_ptr<ImportDestination>(
       std::make_unique<ConfirmedDestination>(std::move(vfs), node, settings_.wait));
 }

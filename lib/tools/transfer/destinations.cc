@@ -9,6 +9,7 @@
 #include "import/vfs_destination.h"
 #include "node/admin/local_requests.h"
 #include "operations/client/sync_mark.h"
+#include "operations/transfer/confirmed_destination.h"
 #include "preload/file_paths.h"
 #include "tools/client/vfs_client.h"
 #include "tools/transfer/import_lock.h"
@@ -17,6 +18,7 @@ namespace litefs {
 namespace {
 
 constexpr size_t kPositionBytesMax = 64;
+constexpr std::chrono::minutes kConfirmMax{10};
 // Every primary's mount has it.
 constexpr const char* kMountSign = ".lag";
 
@@ -124,7 +126,7 @@ Result<std::unique_ptr<ImportDestination>> command_destination(FileSystem& files
                                                                const std::string& name, const std::string& answer) {
   if (answer == kLocalOk) {
     std::unique_ptr<VfsClient> client = TRY(VfsClient::connect(node.data_dir()));
-    std::unique_ptr<ImportDestination> vfs = TRY(vfs_destination(client->access(), name));
+    auto vfs = std::make_unique<ConfirmedDestination>(TRY(vfs_destination(client->access(), name)), node, kConfirmMax);
     return std::unique_ptr<ImportDestination>(std::make_unique<ClientDestination>(std::move(client), std::move(vfs)));
   }
   if (!answer.starts_with(std::string(kLocalOk) + kPlainPath)) return mount_destination(files, name, answer);

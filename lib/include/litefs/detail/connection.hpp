@@ -39,11 +39,11 @@ inline Errc errc_of_sqlite(int code) {
   }
 }
 
-inline Error sqlite_error(sqlite3* db) {
+inline Error sqlite_error(sqlite3* db, bool is_of_open = false) {
   const int code = sqlite3_extended_errcode(db);
   const Errc kind = errc_of_sqlite(code);
   const std::string message = sqlite3_errmsg(db);
-  const bool may_be_refusal = kind == Errc::read_only || kind == Errc::not_found || kind == Errc::io;
+  const bool may_be_refusal = is_of_open || kind == Errc::read_only || kind == Errc::not_found || kind == Errc::io;
   return {kind, may_be_refusal ? message + last_refusal() : message, code};
 }
 
@@ -165,11 +165,12 @@ inline Connection Database::open(const std::string& query, int flags, const Wait
   const int code = sqlite3_open_v2(uri.c_str(), &db, flags | SQLITE_OPEN_URI, node_->vfs().c_str());
   Connection connection;
   connection.db_.reset(db, [node = node_](sqlite3* opened) mutable {
+    if (node->is_forked()) return;
     sqlite3_close_v2(opened);
     std::exchange(node, nullptr)->leave(true);
   });
   if (code != SQLITE_OK && call.is_cancelled()) throw Error(Errc::cancelled, "the open was cancelled", code);
-  if (code != SQLITE_OK || sqlite3_litefs_functions(db) != SQLITE_OK) throw detail::sqlite_error(db);
+  if (code != SQLITE_OK || sqlite3_litefs_functions(db) != SQLITE_OK) throw detail::sqlite_error(db, true);
   sqlite3_busy_timeout(db, kBusyTimeoutMs);
   return connection;
 }

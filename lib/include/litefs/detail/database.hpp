@@ -124,7 +124,21 @@ inline Task Database::async_wait_for(const Position& position, Done done, const 
   return node_->start_wait(ask, std::move(done), wait);
 }
 
-inline void Database::wait_until_exists(const Wait& wait) const { wait_for({1, 0}, wait); }
+inline void Database::wait_for_table(const std::string& table, const Wait& wait) const {
+  const auto deadline = detail::Clock::now() + wait.timeout.value_or(detail::kWaitDefault);
+  for (Position next{.txid = 1};;) {
+    wait_for(next, {deadline - detail::Clock::now(), wait.stop});
+    next.txid = position().txid + 1;
+    try {
+      const Connection db = connect(wait.stop);
+      if (!db.execute("SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE", {table}).empty()) return;
+    } catch (const Error& error) {
+      // The node may be starting, or a long transaction may keep readers out.
+      if (error.code() != Errc::busy || detail::Clock::now() >= deadline) throw;
+      next.txid = 1;
+    }
+  }
+}
 
 inline Position Database::catch_up(const Wait& wait) const {
   detail::Call call(*node_, wait);
@@ -285,8 +299,9 @@ inline Position Database::export_to(const std::filesystem::path& file, const Wai
   return detail::list_of<litefs_transferred, void>(start, detail::transferred_position).at(0);
 }
 
-inline bool Database::remove() const {
-  const int result = litefs_delete(detail::Call(*node_).handle(), name_.c_str());
+inline bool Database::remove(const Wait& wait) const {
+  detail::Call call(*node_, wait);
+  const int result = litefs_delete_confirmed(call.handle(), name_.c_str(), 0, call.control());
   if (result != LITEFS_NOT_FOUND) detail::check(result);
   return result == LITEFS_OK;
 }

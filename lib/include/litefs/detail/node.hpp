@@ -60,7 +60,7 @@ inline void work_for_term(const OpenedNode& node, const std::function<void(std::
 
 namespace litefs::inline v1 {
 
-inline Node::Node(const Options& options) : node_(std::make_shared<detail::OpenedNode>(options)) {}
+inline Node::Node(const Options& options) : node_(detail::OpenedNode::open(options)) {}
 
 inline void Node::close() const { node_->close(); }
 

@@ -8,9 +8,11 @@
 #define LITEFS_DETAIL_OPENED_NODE_HPP
 
 #include <litefs/watch.h>
+#include <unistd.h>
 
 #include <atomic>
 #include <condition_variable>
+#include <csignal>
 #include <list>
 #include <litefs/detail/settings.hpp>
 #include <litefs/node.hpp>
@@ -36,6 +38,23 @@ inline bool& is_in_callback() {
   return flag;
 }
 
+// Threads that are started meanwhile take none of the process's signals, as the library's own.
+class BlockedSignals {
+ public:
+  BlockedSignals() {
+    sigset_t blocked;
+    sigfillset(&blocked);
+    for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGPROF}) sigdelset(&blocked, fault);
+    pthread_sigmask(SIG_BLOCK, &blocked, &before_);
+  }
+  ~BlockedSignals() { pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+  BlockedSignals(const BlockedSignals&) = delete;
+  BlockedSignals& operator=(const BlockedSignals&) = delete;
+
+ private:
+  sigset_t before_{};
+};
+
 // The life of one Task.
 struct Job {
   // Runs the user's callback, or returns false if its wait is not over.
@@ -54,6 +73,10 @@ struct Job {
     stop.request_stop();
     const std::lock_guard lock(running);
     const std::shared_ptr<const Step> ended = std::move(step);
+  }
+  void fail(const std::exception_ptr& why) {
+    const std::lock_guard lock(failure_mutex);
+    if (!failure) failure = why;
   }
 
   std::stop_source stop;
@@ -90,12 +113,16 @@ struct Changes {
 
 class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
  public:
-  explicit OpenedNode(const Options& options);
+  static std::shared_ptr<OpenedNode> open(const Options& options) {
+    return {new OpenedNode(options), [](const OpenedNode* node) { delete (node->is_forked() ? nullptr : node); }};
+  }
   ~OpenedNode();
   OpenedNode(const OpenedNode&) = delete;
   OpenedNode& operator=(const OpenedNode&) = delete;
 
   void close();
+  // A child of fork() lacks the threads, and their locks may be held for ever. So it destroys nothing.
+  bool is_forked() const { return getpid() != process_; }
   litefs_node* handle() const { return handle_.get(); }
   const std::string& vfs() const { return vfs_; }
   Changes& changes() { return *changes_; }
@@ -112,6 +139,7 @@ class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
   void log_failure(const std::string& of) const;
 
  private:
+  explicit OpenedNode(const Options& options);
   Task admit(Job::Step step);
   void start_serving_waits();
   void run(Job& job, const std::function<void()>& work) const;
@@ -120,6 +148,7 @@ class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
   static void take_role(void* context, int role, const char* primary);
 
   using Log = decltype(Options::log);
+  const pid_t process_ = getpid();
   // A node that cannot be closed goes on using both, so they are not freed then.
   std::unique_ptr<Log> log_;
   std::shared_ptr<Changes> changes_ = std::make_shared<Changes>();
@@ -154,6 +183,7 @@ inline OpenedNode::OpenedNode(const Options& options)
   c.setting_count = static_cast<unsigned>(pairs.size());
   c.vfs_name = c_text(vfs_);
   c.witness_program = given(options.witness);
+  c.default_listen = options.config_file.empty() ? "none" : nullptr;
   c.log_level = static_cast<int>(options.log_level);
   c.log_context = log_.get();
   const litefs_log_function log = [](void* context, int level, const char* line) noexcept {
@@ -176,8 +206,8 @@ inline OpenedNode::~OpenedNode() {
   if (waits_.joinable()) waits_.join();
   try {
     if (!is_closed_) stop();
-  } catch (const Error& error) {
-    if (error.code() != Errc::forked) log_failure("closing the node");
+  } catch (const Error&) {
+    log_failure("closing the node");
   }
   if (litefs_close(handle_.release()) == LITEFS_OK) return;
   static_cast<void>(log_.release());
@@ -227,6 +257,8 @@ inline void OpenedNode::close() {
     stop();
   } catch (const Error& error) {
     if (error.code() != Errc::busy) throw;
+    for (const std::shared_ptr<Job>& job : jobs)
+      job->fail(std::make_exception_ptr(Error(Errc::cancelled, "a close has ended the task, and was then refused")));
     if (!lock) lock.lock();
     cancel_calls_ = std::stop_source();
     is_closed_ = false;
@@ -277,8 +309,7 @@ inline void OpenedNode::run(Job& job, const std::function<void()>& work) const {
   } catch (...) {
     if (job.stop.stop_requested()) return;
     log_failure("a task");
-    const std::lock_guard lock(job.failure_mutex);
-    job.failure = std::current_exception();
+    job.fail(std::current_exception());
   }
 }
 
@@ -288,6 +319,7 @@ inline Task OpenedNode::start(std::function<void(std::stop_token)> work) {
     return true;
   });
   const std::lock_guard not_yet(task.job_->running);
+  const BlockedSignals blocked;
   task.job_->thread = std::thread([node = task.node_, job = task.job_] { job->advance(); });
   return task;
 }
@@ -300,7 +332,9 @@ inline void OpenedNode::start_serving_waits() {
   if (!is_told_of_commits_) check(litefs_on_transaction(handle(), moved, changes_.get()));
   is_told_of_commits_ = true;
   const std::lock_guard lock(mutex_);
-  if (!waits_.joinable()) waits_ = std::jthread(serve_waits, changes_);
+  if (waits_.joinable()) return;
+  const BlockedSignals blocked;
+  waits_ = std::jthread(serve_waits, changes_);
 }
 
 inline Task OpenedNode::start_wait(std::function<int(litefs_node*)> ask, Done done, const Wait& wait) {
@@ -434,7 +468,8 @@ inline Position transferred_position(const litefs_transferred& transferred) {
 namespace litefs::inline v1 {
 
 inline void Task::cancel() noexcept {
-  if (!job_) return;
+  if (!node_) return;
+  if (node_->is_forked()) return static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Job>(job_));
   job_->end();
   if (job_->thread.get_id() == std::this_thread::get_id()) job_->thread.detach();
   if (job_->thread.joinable()) job_->thread.join();

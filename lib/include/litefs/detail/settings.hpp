@@ -54,8 +54,6 @@ inline Settings cluster_settings(const Options& options) {
                 {"lease.candidate", "false"},
                 {"lease.advertise-url", url_of(replica->primary)},
                 {"http.addr", "none"}};
-  } else if (options.config_file.empty() && options.config_text.empty()) {
-    settings = {{"http.addr", "none"}};
   }
   return settings;
 }
