@@ -18,14 +18,18 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "config/open_options.h"
 #include "embed/process_exit.h"
 #include "env/fork_guard.h"
 #include "env/per_process.h"
+#include "json/json.h"
 #include "litefs/litefs.h"
 #include "sql/sqlite_api.h"
 #include "vfs/answers.h"
+#include "vfs/call_channel.h"
+#include "vfs/calls.h"
 #include "vfs/file.h"
 #include "vfs/functions.h"
 #include "vfs/registration.h"
@@ -39,9 +43,19 @@ namespace {
 // The version that it is built for and tested with; what SQLite has gained since is not used.
 constexpr int kSqliteMin = 3040000;
 
+// A configuration: a file, or else the keys that a package was given.
+struct NodeConfig {
+  std::string path{};
+  std::string settings{};  // a JSON object, whose values are those of litefs_setting
+
+  bool operator==(const NodeConfig&) const = default;
+  // The keys may hold secrets.
+  std::string name() const { return path.empty() ? "a configuration in code" : path; }
+};
+
 // What a node was started with. Both paths are canonical.
 struct NodeOrigin {
-  std::string config;
+  NodeConfig config;
   std::string data_dir;
 };
 
@@ -120,6 +134,7 @@ void end_node(std::chrono::steady_clock::time_point until) {
     self.ending = true;
     node = std::exchange(self.node, nullptr);
   }
+  end_channels();
   if (litefs_close(node) == LITEFS_OK || !node->access()) return;
   if (node_users().end(until)) node->access()->end();
 }
@@ -138,7 +153,7 @@ Result<std::string> canonical_path(const std::string& path) {
 }
 
 // Whether a forked process may open the node of these options.
-Status check_after_fork(const litefs_options& options) {
+Status check_after_fork(const NodeConfig& config, const litefs_options& options) {
   const NodeOrigin* parents = inherited.origin;
   if (!parents) return {};
   // SQLite would take the locks that the parent has by these files for this process's.
@@ -147,19 +162,28 @@ Status check_after_fork(const litefs_options& options) {
                  "this process was forked while connections to the node's databases were open, and cannot use the "
                  "node; close them before the fork, or first in this process");
   }
-  if (parents->config != options.config_path) return {};
+  if (parents->config != config) return {};
   // A relative data.dir would be a new, empty one after a chdir().
   const OpenOptions read = TRY(read_open_options(options));
   const std::string data_dir = TRY(canonical_path(read.options.data_dir));
   if (data_dir == parents->data_dir) return {};
   return invalid("this process was forked from one whose data.dir is " + parents->data_dir + ", but here " +
-                 parents->config + " leads to " + data_dir);
+                 config.name() + " leads to " + data_dir);
 }
 
-Status open_node(Extension& self, const std::string& config) REQUIRES(self.mutex) {
+Status open_node(Extension& self, const NodeConfig& config) REQUIRES(self.mutex) {
   litefs_options options = LITEFS_OPTIONS_INIT;
-  options.config_path = config.c_str();
-  TRY(check_after_fork(options));
+  if (!config.path.empty()) options.config_path = config.path.c_str();
+  const std::vector<std::pair<std::string, Json>> keys = Json::parse(config.settings).members();
+  std::vector<std::string> values(keys.size());
+  std::vector<litefs_setting> settings(keys.size());
+  for (size_t i = 0; i < keys.size(); ++i) {
+    values[i] = keys[i].second.text();
+    settings[i] = {keys[i].first.c_str(), keys[i].second.is_null() ? nullptr : values[i].c_str()};
+  }
+  options.settings = settings.data();
+  options.setting_count = static_cast<unsigned>(settings.size());
+  TRY(check_after_fork(config, options));
   TRY(open_log(self));
   if (self.log) {
     options.log = write_log;
@@ -184,12 +208,18 @@ Status open_node(Extension& self, const std::string& config) REQUIRES(self.mutex
 }
 
 // The one node is that of `config`, from here on.
-Status start_node(Extension& self, const std::string& config) REQUIRES(self.mutex) {
+Status start_node(Extension& self, const NodeConfig& config) REQUIRES(self.mutex) {
   if (self.ending) return Error(ErrorCode::kCancelled, kEnding);
-  const std::string path = TRY(canonical_path(config));
-  if (!self.node) return open_node(self, path);
-  const std::string& running = inherited.origin.load()->config;
-  return path == running ? Status() : invalid("the node of this process is that of " + running + ", not of " + path);
+  if (!self.node) return open_node(self, config);
+  const NodeConfig& running = inherited.origin.load()->config;
+  if (config == running) return {};
+  const std::string other = config.name() == running.name() ? "this one" : config.name();
+  return invalid("the node of this process is that of " + running.name() + ", not of " + other);
+}
+
+Status start_node(Extension& self, const std::string& file) REQUIRES(self.mutex) {
+  const std::string path = TRY(canonical_path(file));
+  return start_node(self, NodeConfig{.path = path});
 }
 
 // NodeStarter.
@@ -214,10 +244,12 @@ Status start_for(const char* name) {
 
 // ---- the functions that only the extension has ----
 
+constexpr const char* kForkedPastHandlers = "this process was forked from one that has a node, and cannot use it";
+
 // `config` may be null.
 Status start_by_function(const char* config) {
   Extension& self = extension();
-  if (forked(self)) return invalid("this process was forked from one that has a node, and cannot use it");
+  if (forked(self)) return invalid(kForkedPastHandlers);
   MutexLock lock(self.mutex);
   if (config) return start_node(self, config);
   if (self.ending) return Error(ErrorCode::kCancelled, kEnding);
@@ -226,6 +258,15 @@ Status start_by_function(const char* config) {
   const std::string named = variable("LITEFS_CONFIG");
   if (named.empty()) return invalid("no configuration file was given, and LITEFS_CONFIG is not set");
   return start_node(self, named);
+}
+
+Status start_by_settings(sqlite3* db, const std::string& settings) {
+  TRY(check_control_connection(db));
+  if (!Json::parse(settings).is_object()) return invalid("the configuration has a zero byte, or is not UTF-8");
+  Extension& self = extension();
+  if (forked(self)) return invalid(kForkedPastHandlers);
+  MutexLock lock(self.mutex);
+  return start_node(self, NodeConfig{.settings = settings});
 }
 
 Status accept_uris_by_function() {
@@ -256,14 +297,38 @@ void accept_uris_function(sqlite3_context* context, int, sqlite3_value**) {
   answer_done(context, "litefs_accept_uris", accept_uris_by_function);
 }
 
+std::string bytes_of(sqlite3_value* value) {
+  const auto* bytes = static_cast<const char*>(sqlite3_value_blob(value));
+  return bytes ? std::string(bytes, static_cast<size_t>(sqlite3_value_bytes(value))) : "";
+}
+
+void configure_function(sqlite3_context* context, int, sqlite3_value** arguments) {
+  forget_refusal();
+  answer_done(context, "litefs_start",
+              [&] { return start_by_settings(sqlite3_context_db_handle(context), bytes_of(arguments[0])); });
+}
+
+void call_function(sqlite3_context* context, int, sqlite3_value** arguments) {
+  int socket = -1;
+  answer_done(context, "litefs_control_call", [&]() -> Status {
+    socket = TRY(start_call(sqlite3_context_db_handle(context), bytes_of(arguments[0])));
+    return {};
+  });
+  if (socket >= 0) sqlite3_result_int(context, socket);
+}
+
 // SQLITE_BUSY as in add_functions().
 int add_all_functions(sqlite3* db) {
   constexpr int kFlags = SQLITE_UTF8 | SQLITE_DIRECTONLY;
-  int code = sqlite3_create_function(db, "litefs_start", 1, kFlags, nullptr, start_function, nullptr, nullptr);
-  if (code == SQLITE_OK) {
-    code =
-        sqlite3_create_function(db, "litefs_accept_uris", 0, kFlags, nullptr, accept_uris_function, nullptr, nullptr);
-  }
+  int code = SQLITE_OK;
+  const auto add = [&](const char* name, int count, void (*function)(sqlite3_context*, int, sqlite3_value**)) {
+    if (code == SQLITE_OK) code = sqlite3_create_function(db, name, count, kFlags, nullptr, function, nullptr, nullptr);
+  };
+  add("litefs_start", 1, start_function);
+  add("litefs_accept_uris", 0, accept_uris_function);
+  // These two refuse any connection but a package's own (vfs/calls.h).
+  add("litefs_control_start", 1, configure_function);
+  add("litefs_control_call", 1, call_function);
   return code == SQLITE_OK || code == SQLITE_BUSY ? add_functions(db) : code;
 }
 

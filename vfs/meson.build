@@ -13,7 +13,8 @@ vfs_dep = declare_dependency(link_with: vfs_lib, dependencies: [import_dep, oper
 
 # nodelete: its threads run on where SQLite lets go of it after an error.
 litefs_extension = shared_module('litefs_vfs',
-  sql_sources + import_sources + vfs_sources + files('extension.cc', 'uri_names.cc'),
+  sql_sources + import_sources + vfs_sources +
+    files('call_channel.cc', 'call_records.cc', 'calls.cc', 'extension.cc', 'uri_names.cc'),
   name_prefix: '',
   dependencies: [operations_dep, sqlite_headers_dep, precompiled['roles']],
   include_directories: [lib_inc, top_inc],

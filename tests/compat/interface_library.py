@@ -28,7 +28,9 @@ loader.enable_load_extension(True)
 loader.load_extension(sys.argv[1])
 db = sqlite3.connect("file:app.db?vfs=litefs", uri=True)
 print("vfs litefs")
-for name, count in db.execute("SELECT name, narg FROM pragma_function_list WHERE name GLOB 'litefs*'"):
+# litefs_control_* are private to the packages.
+for name, count in db.execute("SELECT name, narg FROM pragma_function_list WHERE name GLOB 'litefs*' "
+                              "AND name NOT GLOB 'litefs_control_*'"):
     print(f"function {name}, arguments: {count}")
 for table, in db.execute("SELECT name FROM pragma_module_list WHERE name GLOB 'litefs*'").fetchall():
     for number, column in db.execute("SELECT cid, name FROM pragma_table_info(?)", (table,)):
