@@ -58,6 +58,8 @@ class Own(sqlite3.Connection):
 own: Own = litefs.connect("app.db", factory=Own, timeout=1)
 arrived: bool = litefs.wait("app.db", litefs.position("app.db"))
 wrong: int = litefs.connect("app.db")
+with litefs.subscribe("app.db") as commits:
+    undone: litefs.Undone = litefs.undo("app.db", next(commits).position)
 """
 
 

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import signal
+import socket
 import sqlite3
 import ssl
 import subprocess
@@ -312,6 +313,14 @@ def embedded_node(top, name, primary=None, **sections):
     lease = {"candidate": not primary, "advertise-url": f"http://{address_of(primary) if primary else '127.0.0.1:1'}"}
     node.configure(http={"addr": "127.0.0.1:0"}, lease=lease).configure(**sections).write_config()
     return node
+
+
+def reserved_address(case):
+    """HOST:PORT for a node outside a sandbox. Until the case ends, the kernel gives the port only to who names it."""
+    holder = case.enterContext(socket.socket())
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return f"127.0.0.1:{holder.getsockname()[1]}"
 
 
 def address_of(node):
