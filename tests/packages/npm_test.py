@@ -15,7 +15,7 @@ from pathlib import Path
 
 from bindings import Case, copy_manual, main, new_directory, run
 from built_files import ARCH, DIST, built
-from support.node import TOP, embedded_node
+from support.node import TOP, embedded_node, reserved_address
 
 PACKAGE = built(f"litefs-*-linux-{ARCH}.npm.tgz")
 TOOLS = DIST.parent / "npm-tools"
@@ -27,6 +27,15 @@ builtin.connect('app.db', { config: 'litefs.yml', readOnly: true, at: new Date()
 connect('app.db', { readonly: true }).pragma('journal_mode');
 export const arrived: Promise<boolean> = wait('app.db', position('app.db'));
 export const now: Role = role();
+export async function follow(signal: AbortSignal): Promise<builtin.Undone> {
+  builtin.start({ data: { dir: 'data' } });
+  for await (const { changes } of await builtin.subscribe('app.db', { tables: ['t'], signal })) {
+    // @ts-expect-error: a deleted row has none
+    changes[0].after.x;
+  }
+  return builtin.undo('app.db', 1n, { trial: true });
+}
+export const isBusy = (error: unknown) => error instanceof builtin.LitefsError && error.code === 'busy';
 // @ts-expect-error: this is the other driver's option
 builtin.connect('app.db', { readonly: true });
 // @ts-expect-error: this is the other driver's method
@@ -71,8 +80,8 @@ class Scenes:
         shutil.copy(TOP / "tests/packages/npm_user.mjs", self.folder)
         return self.node, "--no-warnings", self.folder / "npm_user.mjs", self.module, *arguments
 
-    def play(self, scene):
-        self.assertEqual(run(*self.words(scene), cwd=self.primary.directory), "")
+    def play(self, *scene):
+        self.assertEqual(run(*self.words(*scene), cwd=self.primary.directory), "")
 
     def test_two_processes_replicate(self):
         log = self.top / "log"
@@ -93,6 +102,24 @@ class Scenes:
 
     def test_the_past_opens_from_the_backup(self):
         self.play("past")
+
+    def test_an_object_configures_the_node_which_tells_of_itself(self):
+        self.play("node")
+
+    def test_a_mistake_is_found_and_undone(self):
+        self.play("undo")
+
+    def test_databases_go_out_and_come_back(self):
+        self.play("transfer")
+
+    def test_a_subscription_has_typed_rows_and_ends(self):
+        self.play("subscription")
+
+    def test_the_event_loop_runs_during_a_wait_and_can_abort_it(self):
+        self.play("abort")
+
+    def test_a_member_is_added_leads_and_is_removed(self):
+        self.play("members", f"{reserved_address(self)},{reserved_address(self)}")
 
     def test_worker_threads_share_the_node(self):
         self.play("workers")

@@ -11,7 +11,17 @@ function open(name, options) {
   return new Database(name, options);
 }
 
-const { backupSync, connect, lag, message, position, primary, role, start, uri, wait } = bind(open, {});
+const {
+  LitefsError, addMember, address, backupSpans, backupSync, catchUp, connect, databases, diff, exportKept, exportTo,
+  handOff, history, importFrom, keptCopies, lag, members, message, metrics, metricsText, position, primary, problems,
+  promote, remove, removeKept, removeMember, restore, restoreKept, restoreTo, role, start, status, subscribe, sync,
+  undelete, undo, uri, verify, verifyBackup, wait, waitForBackup, waitUntilReady,
+} = bind(open, {});
 
 // Spelled out, so that `import` finds the names.
-module.exports = { backupSync, connect, lag, message, position, primary, role, start, uri, wait };
+module.exports = {
+  LitefsError, addMember, address, backupSpans, backupSync, catchUp, connect, databases, diff, exportKept, exportTo,
+  handOff, history, importFrom, keptCopies, lag, members, message, metrics, metricsText, position, primary, problems,
+  promote, remove, removeKept, removeMember, restore, restoreKept, restoreTo, role, start, status, subscribe, sync,
+  undelete, undo, uri, verify, verifyBackup, wait, waitForBackup, waitUntilReady,
+};

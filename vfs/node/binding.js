@@ -6,6 +6,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { setTimeout: sleep } = require('node:timers/promises');
+const { operationsOf, toJson } = require('./calls');
 
 const TIMEOUT_MS_MAX = 2 ** 32 - 1;
 const POLL_MS_MAX = 20;
@@ -44,6 +45,14 @@ function realPath(file) {
   return fs.existsSync(file) ? fs.realpathSync(file) : path.resolve(file);
 }
 
+// The library takes text as it is, and reads lists and sections as YAML, of which JSON is a part.
+/** @param {Readonly<Record<string, unknown>>} config */
+function settingsOf(config) {
+  /** @param {unknown} value */
+  const setting = (value) => (value === null || typeof value === 'string' ? value : toJson(value));
+  return toJson(Object.fromEntries(Object.entries(config).map(([key, value]) => [key, setting(value)])));
+}
+
 // Slashes are escaped too: better-sqlite3 looks for the directory of whatever name it is given.
 /** @type {typeof import('./common').uri} */
 function uri(name, { at } = {}) {
@@ -53,7 +62,8 @@ function uri(name, { at } = {}) {
 }
 
 /**
- * @typedef {{loadExtension(path: string): unknown, prepare(sql: string): unknown, close(): unknown}} Db
+ * @typedef {{loadExtension(path: string): unknown, prepare(sql: string): unknown, close(): unknown,
+ *   function(name: string, body: () => null): unknown}} Db
  * @param {(name: string, options: object) => Db} open
  * @param {object} loaderOptions for the connection that loads the extension
  */
@@ -63,17 +73,19 @@ function bind(open, loaderOptions) {
   let isStarted = false;
   const statements = new Map();
 
-  /** @param {string | null} config */
+  /** @param {import('./common').Config | undefined} config */
   function load(config) {
     const named = process.env.LITEFS_CONFIG;
     // Loading would start the variable's node, which the caller has not asked for.
-    if (config && named && realPath(config) !== realPath(named)) {
-      throw new Error(`litefs: config is ${config}, but LITEFS_CONFIG is ${named}; give only one`);
+    if (config && named && (typeof config !== 'string' || realPath(config) !== realPath(named))) {
+      const given = typeof config === 'string' ? config : 'an object';
+      throw new Error(`litefs: config is ${given}, but LITEFS_CONFIG is ${named}; give only one`);
     }
     const file = extensionPath();
     const connection = open(':memory:', loaderOptions);
     try {
       connection.loadExtension(file);
+      connection.function('litefs_control', () => null); // the mark that vfs/calls.h describes
     } catch (error) {
       connection.close();
       throw error;
@@ -96,10 +108,15 @@ function bind(open, loaderOptions) {
 
   /** @type {typeof import('./common').start} */
   function start(config) {
-    const file = config === undefined ? null : checkedText(config, 'a configuration file');
-    loader ??= load(file);
-    // In a worker, process.env is a copy that the extension does not see.
-    ask('litefs_start', file ?? (isStarted ? null : process.env.LITEFS_CONFIG || null));
+    const isInCode = typeof config === 'object' && config !== null;
+    const file = config === undefined || isInCode ? null : checkedText(config, 'a configuration file');
+    loader ??= load(config);
+    if (isInCode) {
+      ask('litefs_control_start', settingsOf(config));
+    } else {
+      // In a worker, process.env is a copy that the extension does not see.
+      ask('litefs_start', file ?? (isStarted ? null : process.env.LITEFS_CONFIG || null));
+    }
     if (!isStarted) ask('litefs_accept_uris');
     isStarted = true;
   }
@@ -128,13 +145,14 @@ function bind(open, loaderOptions) {
 
   // It polls, as a wait inside the extension would stop the thread's event loop.
   /** @type {typeof import('./common').wait} */
-  async function wait(name, position, timeoutMs = 5000) {
+  async function wait(name, position, timeoutMs = 5000, { signal } = {}) {
     const end = performance.now() + checkedTimeout(timeoutMs);
     let pauseMs = 1;
     while (!askNode('litefs_wait', position, 0, checkedName(name))) {
       const leftMs = end - performance.now();
       if (leftMs <= 0) return false;
       await sleep(Math.min(pauseMs, leftMs));
+      signal?.throwIfAborted();
       pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX);
     }
     return true;
@@ -142,6 +160,7 @@ function bind(open, loaderOptions) {
 
   /** @type {typeof import('./common')} */
   const common = {
+    ...operationsOf((request) => askNode('litefs_control_call', request), checkedTimeout),
     start,
     uri,
     wait,

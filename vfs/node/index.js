@@ -11,8 +11,17 @@ function driver() {
     "install better-sqlite3 and use 'litefs/better-sqlite3'");
 }
 
-const { backupSync, connect, lag, message, position, primary, role, start, uri, wait } =
-  bind((name, options) => new (driver())(name, options), { allowExtension: true });
+const {
+  LitefsError, addMember, address, backupSpans, backupSync, catchUp, connect, databases, diff, exportKept, exportTo,
+  handOff, history, importFrom, keptCopies, lag, members, message, metrics, metricsText, position, primary, problems,
+  promote, remove, removeKept, removeMember, restore, restoreKept, restoreTo, role, start, status, subscribe, sync,
+  undelete, undo, uri, verify, verifyBackup, wait, waitForBackup, waitUntilReady,
+} = bind((name, options) => new (driver())(name, options), { allowExtension: true });
 
 // Spelled out, so that `import` finds the names.
-module.exports = { backupSync, connect, lag, message, position, primary, role, start, uri, wait };
+module.exports = {
+  LitefsError, addMember, address, backupSpans, backupSync, catchUp, connect, databases, diff, exportKept, exportTo,
+  handOff, history, importFrom, keptCopies, lag, members, message, metrics, metricsText, position, primary, problems,
+  promote, remove, removeKept, removeMember, restore, restoreKept, restoreTo, role, start, status, subscribe, sync,
+  undelete, undo, uri, verify, verifyBackup, wait, waitForBackup, waitUntilReady,
+};
