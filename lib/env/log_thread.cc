@@ -16,8 +16,8 @@ void write_to(const Log& log, LogLevel level, std::string_view line) {
 
 }  // namespace
 
-LogThread::LogThread(Runtime& runtime, Log target)
-    : runtime_(runtime), target_(std::move(target)), thread_(runtime.start_thread("log", [this] { run(); })) {}
+LogThread::LogThread(Runtime& runtime, Log target, WorkerPool::Size size)
+    : runtime_(runtime), target_(std::move(target)), thread_(runtime, "log", size) {}
 
 void LogThread::write(LogLevel level, std::string_view line) {
   if (level == LogLevel::kDebug || !hand_over(level, line)) write_to(target_, level, line);
@@ -26,6 +26,11 @@ void LogThread::write(LogLevel level, std::string_view line) {
 bool LogThread::hand_over(LogLevel level, std::string_view line) {
   MutexLock lock(mutex_);
   if (is_stopping_) return false;
+  if (!is_writing_) {
+    std::function<void()> job = [this] { write_all(); };
+    if (!thread_.try_post(job)) return false;
+    is_writing_ = true;
+  }
   if (queued_bytes_ > kQueuedBytesMax) {
     ++lines_dropped_;
     return true;
@@ -33,7 +38,6 @@ bool LogThread::hand_over(LogLevel level, std::string_view line) {
   queue_.push_back({level, std::string(line)});
   queued_bytes_ += line.size();
   const uint64_t number = ++lines_queued_;
-  has_lines_.notify_one();
   const Runtime::TimePoint deadline = runtime_.now() + kWaitMax;
   while (!is_late_ && lines_written_ < number) {
     if (!runtime_.wait_until(has_written_, mutex_, deadline) && lines_written_ < number) is_late_ = true;
@@ -48,16 +52,17 @@ std::optional<LogThread::Line> LogThread::take_line() {
     return Line{LogLevel::kWarning, "the log could not be written for a while dropped_lines=" +
                                         std::to_string(std::exchange(lines_dropped_, 0))};
   }
-  if (queue_.empty()) is_late_ = false;
-  while (queue_.empty() && !is_stopping_) has_lines_.wait(mutex_);
-  if (queue_.empty()) return std::nullopt;
+  if (queue_.empty()) {
+    is_late_ = is_writing_ = false;
+    return std::nullopt;
+  }
   Line line = std::move(queue_.front());
   queue_.pop_front();
   queued_bytes_ -= line.text.size();
   return line;
 }
 
-void LogThread::run() {
+void LogThread::write_all() {
   while (const std::optional<Line> line = take_line()) {
     write_to(target_, line->level, line->text);
     MutexLock lock(mutex_);
@@ -70,9 +75,8 @@ void LogThread::stop() {
   {
     MutexLock lock(mutex_);
     is_stopping_ = true;
-    has_lines_.notify_one();
   }
-  thread_.reset();
+  thread_.stop();
 }
 
 }  // namespace litefs

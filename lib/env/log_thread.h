@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "env/runtime.h"
+#include "env/worker_pool.h"
 
 namespace litefs {
 
@@ -21,8 +21,8 @@ class LogThread final : public LogSink {
   static constexpr std::chrono::milliseconds kWaitMax{50};
   static constexpr size_t kQueuedBytesMax = 1u << 20;
 
-  // The runtime must live until stop().
-  LogThread(Runtime& runtime, Log target);
+  // The runtime must live until stop(). `size` has at most one thread. If that cannot be started, the caller writes.
+  LogThread(Runtime& runtime, Log target, WorkerPool::Size size = {1, 1});
   ~LogThread() override { stop(); }
 
   void write(LogLevel level, std::string_view line) override;
@@ -35,16 +35,15 @@ class LogThread final : public LogSink {
     std::string text;
   };
 
-  // False: the thread has ended.
+  // False: there is no thread to write it.
   bool hand_over(LogLevel level, std::string_view line);
-  // Waits for the next line. Nothing: the thread is to end.
+  // Nothing: all are written.
   std::optional<Line> take_line();
-  void run();
+  void write_all();
 
   Runtime& runtime_;
   const Log target_;
-  Mutex mutex_;  // a leaf
-  CondVar has_lines_;
+  Mutex mutex_;  // a leaf, but for the pool's
   CondVar has_written_;
   std::deque<Line> queue_ GUARDED_BY(mutex_);
   size_t queued_bytes_ GUARDED_BY(mutex_) = 0;
@@ -53,7 +52,8 @@ class LogThread final : public LogSink {
   uint64_t lines_dropped_ GUARDED_BY(mutex_) = 0;
   bool is_late_ GUARDED_BY(mutex_) = false;  // until the queue is empty
   bool is_stopping_ GUARDED_BY(mutex_) = false;
-  std::unique_ptr<Thread> thread_;
+  bool is_writing_ GUARDED_BY(mutex_) = false;  // write_all() is posted, and will see a new line
+  WorkerPool thread_;
 };
 
 }  // namespace litefs

@@ -5,7 +5,10 @@
 #include <algorithm>
 #include <atomic>
 #include <future>
+#include <optional>
 #include <system_error>
+
+#include "env/quiet_signals.h"
 
 namespace litefs {
 
@@ -26,9 +29,11 @@ void share_out(Runtime& runtime, size_t count, const std::function<void(size_t)>
   pool.stop();
 }
 
-WorkerPool::WorkerPool(Runtime& runtime, std::string name, size_t threads) : runtime_(runtime), name_(std::move(name)) {
+WorkerPool::WorkerPool(Runtime& runtime, std::string name, Size size)
+    : runtime_(runtime), name_(std::move(name)), size_(size) {
   try {
-    while (threads_.size() < threads) start_thread();
+    MutexLock lock(mutex_);
+    while (threads_ < size.kept) start_thread();
   } catch (...) {
     stop();  // the destructor does not run, and the threads that have started would be waited for without end
     throw;
@@ -36,15 +41,23 @@ WorkerPool::WorkerPool(Runtime& runtime, std::string name, size_t threads) : run
 }
 
 void WorkerPool::start_thread() {
-  threads_.push_back(runtime_.start_thread(name_ + "-" + std::to_string(threads_.size()), [this] { run(); }));
+  const auto index = static_cast<size_t>(std::ranges::find(workers_, true, &Worker::is_vacant) - workers_.begin());
+  if (index == workers_.size()) workers_.emplace_back();
+  workers_[index] = {runtime_.start_thread(name_ + "-" + std::to_string(index), [this, index] { run(index); }), false};
+  ++threads_;
 }
 
-void WorkerPool::grow_to(size_t threads) {
-  try {
-    while (threads_.size() < threads) start_thread();
-  } catch (const std::system_error&) {
-    // Those that there are do the work.
-  }
+bool WorkerPool::try_start_thread() try {
+  start_thread();
+  return true;
+} catch (const std::system_error&) {
+  return false;
+}
+
+size_t WorkerPool::grow_to(size_t threads) {
+  MutexLock lock(mutex_);
+  while (!stopping_ && threads_ < threads && try_start_thread()) ++size_.kept;
+  return threads_;
 }
 
 WorkerPool::~WorkerPool() { stop(); }
@@ -53,6 +66,10 @@ bool WorkerPool::try_post(std::function<void()>& job) {
   {
     MutexLock lock(mutex_);
     if (stopping_) return false;
+    if (threads_ < size_.max && busy_ + queue_.size() >= threads_) {
+      const QuietSignals quiet;  // the caller may be a thread of the application
+      if (!try_start_thread() && threads_ == 0) return false;
+    }
     queue_.push_back(std::move(job));
   }
   wake_.notify_one();
@@ -66,23 +83,42 @@ void WorkerPool::post_or_run(std::function<void()> job) {
 }
 
 void WorkerPool::stop() {
+  std::vector<Worker> joined;
   {
     MutexLock lock(mutex_);
     stopping_ = true;
+    joined.swap(workers_);
   }
   wake_.notify_all();
-  for (std::unique_ptr<Thread>& thread : threads_) thread.reset();
 }
 
-void WorkerPool::run() {
-  for (;;) {
+bool WorkerPool::await_job(size_t index) {
+  std::optional<Runtime::TimePoint> until;
+  for (bool has_lingered = false; queue_.empty() && !stopping_;) {
+    if (threads_ <= size_.kept) {
+      wake_.wait(mutex_);
+    } else if (!has_lingered) {
+      if (!until) until = runtime_.now() + kLinger;
+      has_lingered = !runtime_.wait_until(wake_, mutex_, *until);
+    } else {
+      workers_[index].is_vacant = true;
+      --threads_;
+      return false;
+    }
+  }
+  return !queue_.empty();
+}
+
+void WorkerPool::run(size_t index) {
+  for (bool was_busy = false;; was_busy = true) {
     std::function<void()> job;
     {
       MutexLock lock(mutex_);
-      while (queue_.empty() && !stopping_) wake_.wait(mutex_);
-      if (queue_.empty()) return;
+      if (was_busy) --busy_;
+      if (!await_job(index)) return;
       job = std::move(queue_.front());
       queue_.pop_front();
+      ++busy_;
     }
     job();
   }

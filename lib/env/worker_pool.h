@@ -17,24 +17,43 @@ namespace litefs {
 
 class WorkerPool {
  public:
-  WorkerPool(Runtime& runtime, std::string name, size_t threads);
+  // `kept` threads start at once. Jobs that find none free start more, up to `max`, as far as the system allows. Those
+  // block signals (quiet_signals.h), and end after kLinger without a job.
+  struct Size {
+    size_t kept = 0;
+    size_t max = 0;
+  };
+  static constexpr std::chrono::seconds kLinger{5};
+
+  WorkerPool(Runtime& runtime, std::string name, Size size);
+  WorkerPool(Runtime& runtime, std::string name, size_t threads)
+      : WorkerPool(runtime, std::move(name), Size{threads, threads}) {}
   ~WorkerPool();
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
 
-  // Starts more threads, as far as the system allows. By the owner, before stop().
-  void grow_to(size_t threads);
+  // Starts more threads and keeps them, as far as the system allows. Answers how many there are. By the owner.
+  size_t grow_to(size_t threads);
 
   void post(std::function<void()> job);
+  // False: `job` is left to the caller, as the pool is stopped, or has to start its only thread and cannot.
+  bool try_post(std::function<void()>& job);
   // For a job that somebody waits for: behind stop() it runs on the caller's thread.
   void post_or_run(std::function<void()> job);
   // Runs what is queued, then ends the threads. Idempotent.
   void stop();
 
  private:
-  bool try_post(std::function<void()>& job);
-  void start_thread();
-  void run();
+  struct Worker {
+    std::unique_ptr<Thread> thread;
+    bool is_vacant = true;  // its thread, if any, only has to be joined
+  };
+
+  void start_thread() REQUIRES(mutex_);
+  bool try_start_thread() REQUIRES(mutex_);
+  // Waits for a job. False: the thread is to end.
+  bool await_job(size_t index) REQUIRES(mutex_);
+  void run(size_t index);
 
   Runtime& runtime_;
   std::string name_;
@@ -42,7 +61,10 @@ class WorkerPool {
   CondVar wake_;
   std::deque<std::function<void()>> queue_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::vector<std::unique_ptr<Thread>> threads_;
+  Size size_ GUARDED_BY(mutex_);
+  std::vector<Worker> workers_ GUARDED_BY(mutex_);
+  size_t threads_ GUARDED_BY(mutex_) = 0;  // workers that are not vacant
+  size_t busy_ GUARDED_BY(mutex_) = 0;     // of those
 };
 
 class Strand : public std::enable_shared_from_this<Strand> {

@@ -41,13 +41,14 @@ Status sync_files(FileSystem& files, const DatabasePaths& paths) {
 }  // namespace
 
 Housekeeper::Housekeeper(const NodeEnvironment& environment, const Options& options, Store& store, Reserve& reserve,
-                         const NodeThreads& threads, std::function<Status(Database&)> start_database,
+                         EventLoop& loop, Pulse& pulse, std::function<Status(Database&)> start_database,
                          std::function<bool()> is_primary)
     : env_(environment),
       options_(options),
       store_(store),
       reserve_(reserve),
-      threads_(threads),
+      loop_(loop),
+      pulse_(pulse),
       start_database_(std::move(start_database)),
       is_primary_(std::move(is_primary)),
       removals_(environment.files, environment.clock),
@@ -68,7 +69,7 @@ Housekeeper::Retention Housekeeper::retention() {
 }
 
 void Housekeeper::start() {
-  timer_ = threads_.loop.timer([this] { tick(); });
+  timer_ = pulse_.timer([this] { tick(); });
   timer_->start(kHousekeepingMs, kHousekeepingMs);
 }
 
@@ -78,7 +79,7 @@ bool Housekeeper::post_once(const std::string& what, std::function<void()> job) 
     MutexLock lock(mutex_);
     if (!at_work_.insert(what).second) return false;
   }
-  threads_.workers.post([this, what, job = std::move(job)] {
+  pulse_.post_chore([this, what, job = std::move(job)] {
     job();
     MutexLock lock(mutex_);
     at_work_.erase(what);
@@ -87,7 +88,7 @@ bool Housekeeper::post_once(const std::string& what, std::function<void()> job) 
 }
 
 void Housekeeper::tick() {
-  if (++ticks_skipped_ <= looked_at_ / kLookedAtForEachTick) return;
+  if (!pulse_.is_slow() && ++ticks_skipped_ <= looked_at_ / kLookedAtForEachTick) return;
   ticks_skipped_ = 0;
   const std::vector<std::shared_ptr<Database>> open = store_.open_ones();
   looked_at_ = open.size();
@@ -95,7 +96,10 @@ void Housekeeper::tick() {
     start_if_fenced(database);
     capture_missed_end(database);
   }
-  ++ticks_;
+  if (store_.open_databases().are_too_many()) pulse_.wake();
+  if (pulse_.defers_chores()) return;
+  // The chores of an idle node are seldom, so all of them are due each time.
+  ticks_ += pulse_.is_slow() ? kQuietTicks - ticks_ % kQuietTicks : 1;
   // Below a mount a file goes only by accident.
   if (is_primary_() && ticks_ % (options_.fuse_dir.empty() ? kSecondTicks : kMountRemovalTicks) == 0) {
     post_once("removals", [this] { take_removals(); });
@@ -127,12 +131,13 @@ void Housekeeper::tell_of_limit() {
       .line(LogLevel::kError,
             "too many files are open: the databases in use go on, and others cannot be opened until some are closed; "
             "raise the limit (ulimit -Hn, LimitNOFILE)",
-            "open files", "short", threads_.loop.now_ms())
+            "open files", "short", loop_.now_ms())
       .kv("databases", store_.open_databases().all().size());
 }
 
 void Housekeeper::start_if_fenced(const std::shared_ptr<Database>& database) {
   if (database->state() != DatabaseState::kFenced) return;
+  pulse_.wake();
   post_once("database " + database->name(), [this, database] {
     Status started = start_database_(*database);
     if (started.ok() && !is_primary_()) started = database->lifecycle().attach();
@@ -143,6 +148,7 @@ void Housekeeper::start_if_fenced(const std::shared_ptr<Database>& database) {
 // No application touches such a database after its transaction's end: it did not sync, under locking_mode=EXCLUSIVE.
 void Housekeeper::capture_missed_end(const std::shared_ptr<Database>& database) {
   if (!database->journal().is_unseen()) return;
+  pulse_.wake();
   post_once("database " + database->name(), [this, database] {
     Status captured = database->journal().capture_missed_end();
     if (!captured.ok()) env_.log.warning("capture failed").kv("database", database->name()).error(captured.error());
@@ -182,7 +188,7 @@ void Housekeeper::trim_log(Database& database) {
 }
 
 void Housekeeper::trim_logs() {
-  const int64_t now_ms = threads_.loop.now_ms();
+  const int64_t now_ms = loop_.now_ms();
   if (last_trim_ms_ && now_ms < *last_trim_ms_ + retention().interval_ms) return;
   const bool begun = post_once("retention", [this] {
     reserve_.fill();

@@ -8,8 +8,8 @@
 //   checkpoints   bring what a replica's quiet databases have in their WAL into their files
 //   lost files    makes a replica's files anew where a user has removed them
 //
-// The timer runs on the loop's thread, the work on workers. Thread rule: start() before the loop runs, stop() on its
-// thread; the rest by any thread.
+// The timer runs on the loop's thread, the work on workers. On an idle node it is done every few seconds (pulse.h).
+// Thread rule: start() before the loop runs, stop() on its thread; the rest by any thread.
 #pragma once
 
 #include <functional>
@@ -25,7 +25,7 @@
 #include "db/store.h"
 #include "env/net/loop.h"
 #include "node/core/node_environment.h"
-#include "node/primary/log_feed.h"
+#include "node/core/pulse.h"
 #include "node/primary/removals.h"
 
 namespace litefs {
@@ -34,7 +34,7 @@ class Housekeeper {
  public:
   // `start_database` starts one that could not be started before.
   Housekeeper(const NodeEnvironment& environment, const Options& options, Store& store, Reserve& reserve,
-              const NodeThreads& threads, std::function<Status(Database&)> start_database,
+              EventLoop& loop, Pulse& pulse, std::function<Status(Database&)> start_database,
               std::function<bool()> is_primary);
   void start();
   void stop() { timer_.reset(); }
@@ -70,7 +70,8 @@ class Housekeeper {
   const Options& options_;
   Store& store_;
   Reserve& reserve_;
-  const NodeThreads threads_;
+  EventLoop& loop_;
+  Pulse& pulse_;
   const std::function<Status(Database&)> start_database_;
   const std::function<bool()> is_primary_;
   Mutex removals_mutex_;  // before a database's mutexes
@@ -81,7 +82,7 @@ class Housekeeper {
 
   // On the loop's thread.
   std::unique_ptr<Timer> timer_;
-  int ticks_ = 0;
+  int64_t ticks_ = 0;
   size_t looked_at_ = 0;  // by the last tick
   size_t ticks_skipped_ = 0;
   RepeatLog repeats_;

@@ -19,6 +19,7 @@
 #include "node/core/data_formats.h"
 #include "node/core/deferred_jobs.h"
 #include "node/core/files_control.h"
+#include "node/core/pulse.h"
 #include "node/database_starter.h"
 #include "node/forward/forwarding.h"
 #include "node/housekeeper.h"
@@ -191,12 +192,13 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
       relay_(std::make_unique<DatabaseRelay>()),
       store_(std::make_unique<Store>(database_environment(env_, options_, node_file_->node(), *relay_, *dead_mounts_,
                                                           deferred_jobs_, live_, taken.was_served))),
-      workers_(env_.runtime, "worker", kWorkers),
-      deferred_jobs_(std::make_unique<DeferredJobs>(env_.runtime)),
+      workers_(env_.runtime, "worker", pool_size(options_, 1, kWorkers)),
+      deferred_jobs_(std::make_unique<DeferredJobs>(env_.runtime, pool_size(options_, 0, 1), workers_)),
       loop_(env_.runtime.make_loop(env_.log)),
-      access_(std::make_unique<LoopAccess>(env_.runtime, *loop_)),
-      disk_(std::make_unique<DiskMonitor>(env_, options_, *loop_)),
-      followers_(std::make_unique<Followers>(node_file_->node())),
+      pulse_(std::make_unique<Pulse>(NodeThreads{*loop_, workers_})),
+      access_(std::make_unique<LoopAccess>(env_.runtime, *loop_, *pulse_)),
+      disk_(std::make_unique<DiskMonitor>(env_, options_, *loop_, *pulse_)),
+      followers_(std::make_unique<Followers>(node_file_->node(), [this] { pulse_->wake(); })),
       commits_(new CommitGate(
           env_, options_, *store_, *followers_, workers_,
           {.want_sync = [this](const std::string& name,
@@ -261,7 +263,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   address_ = server_->address();
   const RoleParts parts{env_,     options_,       *node_file_, *store_,     *reserve_, {*loop_, workers_},
                         *access_, *primary_role_, *server_,    *followers_, *commits_, *databases_,
-                        *disk_};
+                        *disk_,   *pulse_};
   TRY(make_roles(parts));
   outputs_ = std::make_unique<OutputGate>(parts, *relay_, roles_->tracker());
   starter_ = std::make_unique<DatabaseStarter>(phase_, parts, *dead_mounts_, live_);
@@ -279,7 +281,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
     }
     return started;
   };
-  housekeeper_ = std::make_unique<Housekeeper>(env_, options_, *store_, *reserve_, threads, start_fenced,
+  housekeeper_ = std::make_unique<Housekeeper>(env_, options_, *store_, *reserve_, *loop_, *pulse_, start_fenced,
                                                [this] { return is_primary(); });
   catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, *relay_);
   const LocalServer::Handlers handlers{*store_, *catalog_, *reporter_, *requests_, *node_file_, *disk_};
@@ -288,7 +290,8 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   housekeeper_->start();
   disk_->start();
   const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_};
-  scrubber_ = std::make_unique<Scrubber>(repairs, *store_, *catalog_, *roles_, *server_, options_.verify_interval_ms);
+  scrubber_ =
+      std::make_unique<Scrubber>(repairs, *store_, *catalog_, *roles_, *server_, *pulse_, options_.verify_interval_ms);
   loop_thread_ = env_.runtime.start_thread("loop", [this] { loop_->run(); });
   return {};
 }
@@ -342,6 +345,10 @@ Status Node::serve() {
   // The process that ran the node until a moment ago has shown the databases.
   roles_->serve(live_ ? 0 : options_.primary_wait_ms);
   if (bucket_follower_) access_->run([this] { bucket_follower_->start(); });
+  if (may_idle(options_)) {
+    watchers().add(*pulse_);
+    access_->run([this] { pulse_->start(); });
+  }
   if (options_.lease.elects() || !options_.candidate || options_.primary.port == 0 || !options_.takes_peers) return {};
   access_->run([this] {
     address_check_ =
@@ -377,6 +384,8 @@ void Node::has_caught_up() {
 void Node::stop() {
   if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
+    access_->run([this] { pulse_->stop(); });
+    watchers().remove(*pulse_);
     const Status followed = take_in_last_files(*this, bucket_follower_.get());
     if (!followed.ok()) env_.log.warning("the primary stops without having read all files").error(followed.error());
     if (env_.backup) env_.backup->note_followed(followed);

@@ -50,6 +50,7 @@ class NodeWatchers;
 class OutputGate;
 class PeerServer;
 class PrimaryRole;
+class Pulse;
 class Reserve;
 class RoleMachine;
 class RoleRequests;
@@ -170,6 +171,7 @@ class Node {
   WorkerPool workers_;
   const std::unique_ptr<DeferredJobs> deferred_jobs_;
   std::unique_ptr<EventLoop> loop_;
+  const std::unique_ptr<Pulse> pulse_;
   const std::unique_ptr<LoopAccess> access_;
   const std::unique_ptr<DiskMonitor> disk_;
   const std::unique_ptr<Followers> followers_;

@@ -16,13 +16,13 @@ constexpr int64_t kLookAtAllMs = 60'000;
 }  // namespace
 
 Scrubber::Scrubber(const PrimaryRepair::Context& context, Store& store, DatabaseCatalog& catalog,
-                   const RoleMachine& roles, PeerServer& server, int64_t interval_ms)
+                   const RoleMachine& roles, PeerServer& server, Pulse& pulse, int64_t interval_ms)
     : context_(context),
       store_(store),
       catalog_(catalog),
       roles_(roles),
       interval_ms_(interval_ms),
-      timer_(context.threads.loop.timer([this] { tick(); })),
+      timer_(pulse.timer([this] { tick(); })),
       next_pass_ms_(context.threads.loop.now_ms() + std::min(kFirstPassMs, interval_ms)),
       page_server_(
           std::make_unique<PageServer>(context.threads.loop, PrimaryRepair::page_finder(context, store, catalog))) {

@@ -27,7 +27,7 @@ namespace litefs {
 class Scrubber {
  public:
   Scrubber(const PrimaryRepair::Context& context, Store& store, DatabaseCatalog& catalog, const RoleMachine& roles,
-           PeerServer& server, int64_t interval_ms);
+           PeerServer& server, Pulse& pulse, int64_t interval_ms);
   void stop();
 
  private:

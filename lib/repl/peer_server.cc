@@ -53,7 +53,6 @@ Result<std::unique_ptr<PeerServer>> PeerServer::listen(EventLoop& loop, PrimaryS
   PeerServer* s = server.get();
   s->listener_ =
       TRY(loop.listen_as_node(address, [s](std::unique_ptr<Stream> stream) { s->accepted(std::move(stream)); }));
-  s->ticker_->start(options.times.tick_ms, options.times.tick_ms);
   return server;
 }
 
@@ -63,6 +62,7 @@ void PeerServer::say_closed(std::string_view why, const Stream& peer) {
 }
 
 void PeerServer::accepted(std::unique_ptr<Stream> stream) {
+  if (unknown_.empty() && sessions_.empty()) ticker_->start(options_.times.tick_ms, options_.times.tick_ms);
   if (unknown_.size() >= kUnknownPeersMax) {
     say_closed("connection closed: too many that have not said what they are", *unknown_.front().stream);
     unknown_.pop_front();
@@ -204,6 +204,7 @@ void PeerServer::tick() {
   for (const auto& session : sessions_) session->tick(now_ms);
   std::erase_if(unknown_,
                 [&](const UnknownPeer& peer) { return now_ms - peer.since_ms >= options_.times.hello_deadline_ms; });
+  if (unknown_.empty() && sessions_.empty()) ticker_->stop();
 }
 
 void PeerServer::committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch) {

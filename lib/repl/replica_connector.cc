@@ -40,11 +40,7 @@ ReplicaConnector::ReplicaConnector(EventLoop& loop, ReplicaSink& sink, Clock& cl
       repeats_(log),
       options_(options),
       timer_(loop.timer([this] { on_timer(); })),
-      ticker_(loop.timer([this] {
-        if (session_) session_->tick(loop_.now_ms());
-      })) {
-  ticker_->start(options.times.tick_ms, options.times.tick_ms);
-}
+      ticker_(loop.timer([this] { session_ ? session_->tick(loop_.now_ms()) : ticker_->stop(); })) {}
 
 void ReplicaConnector::follow(const std::string& primary) {
   if (primary != status_.primary) {
@@ -101,6 +97,7 @@ void ReplicaConnector::dial() {
     welcomed_ms_ = 0;
     ReplicaSession::Owner& owner = *this;  // a private base: make_unique could not convert
     session_ = std::make_unique<ReplicaSession>(sink_, owner, clock_, log_, options_.times, std::move(stream).value());
+    ticker_->start(options_.times.tick_ms, options_.times.tick_ms);
     session_->start(loop_.now_ms());
   };
   dial_ = loop_.connect_to_node(address.value(), options_.times.hello_deadline_ms, connected);

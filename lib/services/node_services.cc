@@ -7,6 +7,7 @@
 #include "backup/service/backup_service.h"
 #include "changes/feed_service.h"
 #include "env/log_thread.h"
+#include "node/core/pulse.h"
 #include "node/core/request_gate.h"
 #include "node/failover/role_requests.h"
 #include "proxy/proxy.h"
@@ -22,7 +23,8 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
                  "files.dir needs 'litefs serve' or 'litefs mount'; a node inside an application copies no files");
   }
   std::unique_ptr<NodeServices> services(new NodeServices());
-  if (settings.has_log) services->log_thread_ = std::make_shared<LogThread>(environment.runtime, environment.log);
+  if (settings.has_log)
+    services->log_thread_ = std::make_shared<LogThread>(environment.runtime, environment.log, pool_size(given, 0, 1));
   const Log log = settings.has_log ? Log(services->log_thread_, LogLevel::kDebug) : environment.log;
   services->security_ =
       TRY(Security::create(environment.files, environment.clock, log, given.security, place_of(given)));
@@ -88,6 +90,7 @@ Status NodeServices::serve() {
 
 Status NodeServices::reload_security(const SecurityOptions& options) {
   TRY(security_->reload(options));
+  if (web_) web_->security_changed();
   security_->announce();
   return {};
 }

@@ -158,7 +158,8 @@ void AccessControl::answer_when_spread(const HttpExchangePtr& exchange, const To
 void AccessControl::tick() {
   const Credentials::Ptr credentials = security_.credentials();
   cut_off_lapsed(credentials);
-  if (!credentials) return;
+  if (!credentials) return timer_->stop();
+  if (!threads_.ensure_worker()) return;
   tokens_.tick();
   if (++ticks_ % kTicksToRefresh != 0 || std::exchange(is_refreshing_, true)) return;
   ticks_ = 0;

@@ -37,6 +37,8 @@ class AccessControl {
   Status issue_token(const HttpExchangePtr& exchange);
   Status revoke_token(const HttpExchangePtr& exchange);
   TokenKeeper& tokens() { return tokens_; }
+  // The timer stands still while security is off. This starts it again.
+  void security_changed() { timer_->start(0, kTickMs); }
 
  private:
   static constexpr int64_t kTickMs = 1000;

@@ -21,6 +21,7 @@ class Api {
 
   void serve(const HttpExchangePtr& exchange);
   TokenKeeper& tokens() { return access_.tokens(); }
+  void security_changed() { access_.security_changed(); }
   void end_streams() {
     events_.end_all();
     changes_.end_all();

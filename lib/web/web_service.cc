@@ -2,6 +2,7 @@
 
 #include "env/data_layout.h"
 #include "http/server.h"
+#include "node/core/pulse.h"
 #include "node/node.h"
 #include "repl/peer_server.h"
 #include "web/api.h"
@@ -11,10 +12,14 @@ namespace litefs {
 struct WebService::Parts {
   Parts(Node& node, Importer importer, OperationRunner runner, TokenLedger tokens)
       : loop(node.environment().runtime.make_loop(node.environment().log)),
-        threads(node.environment().runtime, *loop),
+        threads(node.environment().runtime, *loop, pool_size(node.options(), 0, 1).kept),
         api(node, threads, std::move(importer), std::move(runner), std::move(tokens)),
         server(std::in_place, *loop, node.environment().log, HttpLimits(),
                [this](const HttpExchangePtr& exchange) { api.serve(exchange); }) {}
+
+  void accept(std::unique_ptr<Stream> stream, ByteView received = {}) {
+    if (threads.ensure_worker()) server->accept(std::move(stream), received);
+  }
 
   const std::unique_ptr<EventLoop> loop;
   WebThreads threads;
@@ -32,21 +37,25 @@ Result<std::unique_ptr<WebService>> WebService::create(Node& node, Importer impo
   const std::string path = sockets_dir(data_dir) + "/" + kApiSocketName;
   TRY(node.environment().files.remove_if_there(path));
   parts->local = TRY(parts->loop->listen_unix(
-      path, [&server = parts->server](std::unique_ptr<Stream> stream) { server->accept(std::move(stream)); }));
+      path, [&own = *parts](std::unique_ptr<Stream> stream) { own.accept(std::move(stream)); }));
   return std::unique_ptr<WebService>(new WebService(node, std::move(parts)));
 }
 
 WebService::WebService(Node& node, std::unique_ptr<Parts> parts) : node_(node), parts_(std::move(parts)) {
   parts_->thread = node.environment().runtime.start_thread("http", [this] { parts_->loop->run(); });
   node_.share_port(kTokensPreface, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
-                     parts_->api.tokens().accept(std::move(stream), received);
+                     if (parts_->threads.ensure_worker()) parts_->api.tokens().accept(std::move(stream), received);
                    }));
   node_.share_port({}, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
-                     parts_->server->accept(std::move(stream), received);
+                     parts_->accept(std::move(stream), received);
                    }));
 }
 
 void WebService::wind_down() { parts_->api.wind_down(); }
+
+void WebService::security_changed() {
+  parts_->loop->post([&api = parts_->api] { api.security_changed(); });
+}
 
 WebService::~WebService() {
   node_.share_port({}, nullptr);

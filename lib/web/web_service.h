@@ -20,6 +20,8 @@ class WebService {
 
   // From here on /readyz answers 503.
   void wind_down();
+  // After Security::reload().
+  void security_changed();
 
  private:
   struct Parts;

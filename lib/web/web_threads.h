@@ -16,11 +16,14 @@ namespace litefs {
 
 class WebThreads {
  public:
-  WebThreads(Runtime& runtime, EventLoop& loop)
-      : loop_(loop), door_(std::make_shared<Door>(&loop)), workers_(runtime, "http-worker", 1) {}
+  // `workers` start at once, and more when work() needs them.
+  WebThreads(Runtime& runtime, EventLoop& loop, size_t workers)
+      : loop_(loop), door_(std::make_shared<Door>(&loop)), workers_(runtime, "http-worker", workers) {}
   ~WebThreads() { stop(); }
 
   EventLoop& loop() { return loop_; }
+  // Starts the first worker, which then stays. False: that fails, so nothing may begin that calls work().
+  bool ensure_worker() { return workers_.grow_to(1) != 0; }
 
   // Answers a function that any thread may call once, at any time, also when this object has gone. It has `then` called
   // on the loop's thread, which is also where `then` is destroyed.

@@ -45,5 +45,23 @@ TEST_CASE("a pool that cannot grow works with the threads that it has") {
   CHECK(answer.get() == 7);
 }
 
+TEST_CASE("a pool without a thread leaves a job to the caller if it cannot start one") {
+  CrowdedRuntime runtime(0);
+  WorkerPool pool(runtime, "test", {.kept = 0, .max = 1});
+  std::function<void()> job = [] {};
+  CHECK(!pool.try_post(job));
+  CHECK(job != nullptr);
+}
+
+TEST_CASE("a job that finds all threads busy starts another") {
+  std::promise<int> first, second;
+  WorkerPool pool(system_runtime(), "test", {.kept = 0, .max = 2});
+  std::future<int> of_first = first.get_future(), of_second = second.get_future();
+  pool.post([&] { first.set_value(of_second.get() + 1); });
+  pool.post([&] { second.set_value(7); });
+  CHECK(of_first.get() == 8);
+  pool.stop();
+}
+
 }  // namespace
 }  // namespace litefs

@@ -9,10 +9,11 @@
 static atomic_int calls_left;
 static const char* only_call; /* if it is set, no other function counts */
 static const char* _Atomic failed_call;
+static atomic_int all_fail; /* while it is set, every call that counts fails */
 
 static int fails(const char* name) {
   if (only_call && strcmp(name, only_call) != 0) return 0;
-  if (atomic_fetch_sub(&calls_left, 1) != 1) return 0;
+  if (!all_fail && atomic_fetch_sub(&calls_left, 1) != 1) return 0;
   failed_call = name;
   return 1;
 }

@@ -1,11 +1,15 @@
 """A linked node is a good guest of its program. LITEFS_LIBRARY names the shared library."""
 
+import contextlib
 import os
 import re
 import resource
 import secrets
+import shlex
 import signal
 import subprocess
+import sys
+import time
 from pathlib import Path
 
 from support.backed_up import BackupCase
@@ -51,6 +55,29 @@ static void begin(const char *config) {
   sqlite3_busy_timeout(db, 600000);
 }
 """
+
+
+def of_threads(pid: int, field: str) -> dict[int, str]:
+    """That field of each thread's status, by the thread's id."""
+    found = {}
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            found[int(task.name)] = re.findall(rf"^{field}:\s*(\S+)", (task / "status").read_text(), re.M)[0]
+    return found
+
+
+def is_idle(pid: int) -> bool:
+    """Whether the same 8 threads or fewer wake at most twice a second, for ten seconds or more."""
+    began, before = time.monotonic(), of_threads(pid, "voluntary_ctxt_switches")
+    while len(before) <= 8:
+        seconds = time.monotonic() - began
+        now = of_threads(pid, "voluntary_ctxt_switches")
+        if now.keys() != before.keys() or sum(int(now[t]) - int(before[t]) for t in now) > 2 * max(seconds, 10):
+            break
+        if seconds >= 10:
+            return True
+        time.sleep(0.2)
+    return False
 
 
 class Host(BackupCase):
@@ -350,6 +377,61 @@ class Host(BackupCase):
         self.assertIn("pthread_create", fail_each(self.back_up(node), "pthread_create"))
         self.assertIn("pthread_create", fail_each(self.cluster(1, lease="raft", start=False)[0], "pthread_create"))
         node.start().until_rows([1])
+
+    def test_an_idle_node_has_few_threads_and_wake_ups(self):
+        self.program("""
+            static void told(void *context, int role, const char *primary) {}
+            static void ignore_line(void *unused, int level, const char *line) {}
+            int main(int count, char **words) {
+              litefs_options options = none;
+              options.data_dir = words[1];
+              options.candidate = 1;
+              options.log = ignore_line;
+              must(open_with(options, (litefs_setting[]){{"http.addr", words[2]}, {0}}));
+              must(litefs_on_role(node, told, 0) || sqlite3_litefs_register(node, 1) || sqlite3_open("app.db", &db));
+              must(run(words[3]) || run("CREATE TABLE t(x)") || litefs_promote(node));
+              puts("written"), fflush(stdout);
+              getchar();
+              must(run("INSERT INTO t VALUES (1)") || litefs_promote(node));
+              must(sqlite3_close(db) || litefs_close(node));
+            }""")
+        hosts = [subprocess.Popen([self.top / "app", self.top / name, address, pragma], text=True,
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                 for name, address, pragma in [("a", "127.0.0.1:0", "PRAGMA journal_mode=wal"), ("b", "none", "")]]
+        for host in hosts:
+            self.assertEqual(host.stdout.readline(), "written\n")
+            until(lambda: is_idle(host.pid))
+            self.assertEqual((host.communicate("")[0], host.returncode), ("", 0))
+
+    def test_threads_that_start_late_may_fail_and_block_signals(self):
+        self.program("""
+            int main(int count, char **words) {
+              begin(words[1]);
+              only_call = "pthread_create", all_fail = 1;
+              must(run("CREATE TABLE t(x)") || litefs_promote(node) == LITEFS_OK);
+              puts(litefs_message(node));
+              must(system(words[2]) == 0);
+              all_fail = 0;
+              must(run("INSERT INTO t VALUES (1)") || litefs_promote(node) || system(words[2]));
+              puts("started");
+              getchar();
+              all_fail = 1;
+              must(run("INSERT INTO t VALUES (2)") || sqlite3_close(db) || litefs_close(node));
+            }""", "-include", Path(__file__).with_name("failing_calls.h"))
+        node = self.node()
+        node.write_config()
+        code = (f"import http.client, sys; sys.stderr = None; c = http.client.HTTPConnection('127.0.0.1', {node.port});"
+                "c.request('GET', '/info'); c.getresponse()")
+        ask = shlex.join([sys.executable, "-c", code])
+        host = subprocess.Popen([self.top / "app", node.config_file, ask], text=True, stdin=subprocess.PIPE,
+                                stdout=subprocess.PIPE)
+        self.assertIn("no thread can be started", host.stdout.readline())
+        self.assertEqual(host.stdout.readline(), "started\n")
+        masks = of_threads(host.pid, "SigBlk")
+        self.assertEqual([thread for thread, mask in masks.items() if not int(mask, 16) >> signal.SIGTERM - 1 & 1],
+                         [host.pid])
+        self.assertEqual((host.communicate("")[0], host.returncode), ("", 0))
+        node.start().until_rows([1, 2])
 
     def test_a_database_that_is_opened_past_the_vfs_is_a_problem(self):
         self.program("""

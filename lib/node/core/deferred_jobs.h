@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "env/runtime.h"
+#include "env/worker_pool.h"
 
 namespace litefs {
 
@@ -18,7 +18,8 @@ class DeferredJobs {
   // How long a job waits; longer where a batch is still running.
   static constexpr std::chrono::milliseconds kPause{50};
 
-  explicit DeferredJobs(Runtime& runtime);
+  // `size` has at most one thread. A batch for which it cannot be started runs on `spare`, which is stopped first.
+  DeferredJobs(Runtime& runtime, WorkerPool::Size size, WorkerPool& spare);
   ~DeferredJobs();
   DeferredJobs(const DeferredJobs&) = delete;
   DeferredJobs& operator=(const DeferredJobs&) = delete;
@@ -28,14 +29,15 @@ class DeferredJobs {
   void stop();
 
  private:
-  void run();
+  void run_batch();
 
   Runtime& runtime_;
+  WorkerPool& spare_;
   Mutex mutex_;
   CondVar wake_;
   std::vector<std::function<void()>> jobs_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::unique_ptr<Thread> thread_;
+  WorkerPool thread_;
 };
 
 }  // namespace litefs

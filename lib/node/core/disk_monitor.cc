@@ -47,7 +47,6 @@ const char* DiskTrouble::name() const {
 void DiskMonitor::start() {
   if (options_.disk_timeout_ms == 0) return;
   ticked_ms_ = probed_ms_ = loop_.now_ms();
-  timer_ = loop_.timer([this] { tick(); });
   timer_->start(kDiskTickMs, kDiskTickMs);
 }
 
@@ -69,18 +68,25 @@ bool DiskMonitor::is_in_doubt() {
   return failure_.has_value();
 }
 
+bool DiskMonitor::is_at_rest() {
+  MutexLock lock(mutex_);
+  return !is_probing_ && !failure_;
+}
+
 void DiskMonitor::tick() {
   const int64_t now_ms = loop_.now_ms();
   // After a pause of the machine, the probe has not had that time either.
   measure_stall(std::min(now_ms - std::exchange(ticked_ms_, now_ms), 2 * kDiskTickMs));
   log_change();
-  if (now_ms - probed_ms_ < kDiskProbeMs - kDiskTickMs / 2) return;
+  if (!is_at_rest()) pulse_.wake();
+  if (pulse_.defers_chores() || now_ms - probed_ms_ < kDiskProbeMs - kDiskTickMs / 2) return;
   {
     MutexLock lock(mutex_);
     if (std::exchange(is_probing_, true)) return;
   }
   probed_ms_ = now_ms;
-  thread_.post([this] { probe_all(); });
+  std::function<void()> job = [this] { probe_all(); };
+  if (pulse_.is_slow() || !thread_.try_post(job)) pulse_.post_chore(std::move(job));
 }
 
 void DiskMonitor::measure_stall(int64_t step_ms) {

@@ -6,6 +6,8 @@
 // takes, so the verdict needs no thread that the disk can block. Time counts only while the loop runs and the device
 // completes no write: a paused machine and an overloaded disk are not hung.
 //
+// On an idle node the probe is a chore (pulse.h). One that fails or takes long wakes the node.
+//
 // Thread rule: start() before the loop runs, stop() after it; the rest by any thread, without waiting for a disk.
 #pragma once
 
@@ -19,6 +21,7 @@
 #include "config/options.h"
 #include "env/disk_probe.h"
 #include "node/core/node_environment.h"
+#include "node/core/pulse.h"
 
 namespace litefs {
 
@@ -41,8 +44,8 @@ class DiskMonitor {
   // So many probes in a row have to fail. A disk may be full for a moment, until a large transaction is rolled back.
   static constexpr int kFailuresMin = 3;
 
-  DiskMonitor(const NodeEnvironment& environment, const Options& options, EventLoop& loop)
-      : env_(environment), options_(options), loop_(loop) {}
+  DiskMonitor(const NodeEnvironment& environment, const Options& options, EventLoop& loop, Pulse& pulse)
+      : env_(environment), options_(options), loop_(loop), pulse_(pulse) {}
 
   void start();
   void stop() { timer_.reset(); }
@@ -61,6 +64,7 @@ class DiskMonitor {
     bool is_full = false;
   };
 
+  bool is_at_rest();
   void tick();
   void measure_stall(int64_t step_ms);
   void log_change();
@@ -73,6 +77,7 @@ class DiskMonitor {
   const NodeEnvironment env_;
   const Options& options_;
   EventLoop& loop_;
+  Pulse& pulse_;
 
   Mutex mutex_;  // a leaf
   bool is_probing_ GUARDED_BY(mutex_) = false;
@@ -83,7 +88,8 @@ class DiskMonitor {
   int failures_ GUARDED_BY(mutex_) = 0;                    // in a row
 
   // On the loop's thread.
-  std::unique_ptr<Timer> timer_;
+  // The pulse's first timer, so that the time of no other chore counts as the probe's.
+  std::unique_ptr<Timer> timer_ = pulse_.timer([this] { tick(); });
   int64_t ticked_ms_ = 0;
   int64_t probed_ms_ = 0;
   uint64_t completed_writes_ = 0;
@@ -94,7 +100,7 @@ class DiskMonitor {
   bool counts_reserved_ = false;
   bool was_awaited_ = false;
 
-  WorkerPool thread_{env_.runtime, "disk", 1};  // the last, so that it ends first
+  WorkerPool thread_{env_.runtime, "disk", pool_size(options_, 0, 1)};  // the last, so that it ends first
 };
 
 }  // namespace litefs

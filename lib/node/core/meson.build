@@ -4,6 +4,7 @@ node_sources += files(
   'deferred_jobs.cc',
   'disk_monitor.cc',
   'node_file.cc',
+  'pulse.cc',
   'request_gate.cc',
   'retried_writes.cc',
   'version.cc',

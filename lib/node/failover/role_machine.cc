@@ -35,7 +35,7 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
       return_(parts_, {state_, lease_, tracker_},
               {.others = [this] { return other_nodes(); },
                .leads = [this](const std::vector<std::string>& ahead) { ahead_ = ahead; }}),
-      ticker_(loop_.timer([this] { tick(); })),
+      ticker_(parts.pulse.timer([this] { tick(); })),
       expiry_(loop_.timer([this] { check_deadline(); })) {
   parts_.primary.set_owner(peers_);
   parts_.server.share_port(kLeasePreface, [this](std::unique_ptr<Stream> stream, ByteView received) {
@@ -213,6 +213,8 @@ std::vector<LeaseMemberStatus> RoleMachine::members() {
 // ---- time ----
 
 void RoleMachine::tick() {
+  const bool is_settled = role() == NodeRole::kPrimary && !state_.is_handing_off() && !parts_.databases.is_due();
+  if (!is_settled || !parts_.followers.is_unused() || standby_.has_guards()) parts_.pulse.wake();
   // The loop's clock stands still while the machine is suspended.
   check_deadline();
   outage_.tick();

@@ -19,6 +19,7 @@ void LoopAccess::run(const std::function<void()>& job) {
 bool LoopAccess::wait(int64_t max_ms, const std::function<bool()>& holds) {
   const auto until = runtime_.now() + std::chrono::milliseconds(max_ms);
   for (;;) {
+    pulse_.wake();  // the role's tick notifies
     const bool is_last = runtime_.now() >= until;
     uint64_t seen = 0;
     bool held = false;

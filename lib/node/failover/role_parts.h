@@ -18,7 +18,7 @@ class LoopAccess {
  public:
   static constexpr int64_t kForEverMs = int64_t{1} << 40;
 
-  LoopAccess(Runtime& runtime, EventLoop& loop) : runtime_(runtime), loop_(loop) {}
+  LoopAccess(Runtime& runtime, EventLoop& loop, Pulse& pulse) : runtime_(runtime), loop_(loop), pulse_(pulse) {}
 
   void run(const std::function<void()>& job);
   // Asks `holds` on the loop's thread, now and after each notify(). False: it does not hold after `max_ms`.
@@ -28,6 +28,7 @@ class LoopAccess {
  private:
   Runtime& runtime_;
   EventLoop& loop_;
+  Pulse& pulse_;
   Mutex mutex_;
   CondVar notified_ GUARDED_BY(mutex_);
   uint64_t notifications_ GUARDED_BY(mutex_) = 0;
@@ -70,6 +71,7 @@ struct RoleParts {
   CommitGate& gate;
   DatabaseRoles& databases;
   DiskMonitor& disk;
+  Pulse& pulse;
 
   // Whether the lease is elected, and not static. Any thread.
   bool elects() const { return options.lease.elects(); }

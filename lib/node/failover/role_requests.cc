@@ -38,12 +38,14 @@ void RoleRequests::stop() {
 }
 
 void RoleRequests::post(Done done, std::function<Result<std::string>()> request) {
-  thread_.post_or_run([=, this] {
+  std::function<void()> job = [=, this] {
     if (is_stopping_) return done(node_stops());
     if (machine_.role() == NodeRole::kStarting) return done(Error(ErrorCode::kBusy, "the node is starting"));
     const Result<std::string> answer = request();
     done(!answer.ok() && is_stopping_ ? node_stops() : answer);
-  });
+  };
+  if (thread_.try_post(job)) return;
+  done(is_stopping_ ? node_stops() : Error(ErrorCode::kUnavailable, "no thread can be started for the request"));
 }
 
 bool RoleRequests::wait(int64_t max_ms, const std::function<bool()>& holds) {

@@ -69,7 +69,7 @@ class RoleRequests {
   bool is_asking_for_writers_ GUARDED_BY(mutex_) = false;
   Status writers_outcome_ GUARDED_BY(mutex_);  // of the last attempt
   Runtime::TimePoint writers_answered_at_ GUARDED_BY(mutex_);
-  WorkerPool thread_{parts_.env.runtime, "requests", 1};
+  WorkerPool thread_{parts_.env.runtime, "requests", pool_size(parts_.options, 0, 1)};
 };
 
 }  // namespace litefs

@@ -48,6 +48,7 @@ Status StandbyServer::listen() {
 
 void StandbyServer::accept(std::unique_ptr<Stream> stream) {
   if (guards_.size() == kGuardsMax) return;
+  parts_.pulse.wake();
   if (parts_.env.witness) parts_.env.witness->await_guard(stream->descriptor());
   const auto guard = guards_.insert(guards_.end(), {std::move(stream), ++accepted_});
   StreamEvents events;

@@ -39,7 +39,7 @@ IncidentWatch::IncidentWatch(RoleParts parts, RoleMachine& roles, NodeWatchers& 
       roles_(roles),
       watchers_(watchers),
       relay_(relay),
-      timer_(loop_.timer([this] { look(); })) {
+      timer_(parts_.pulse.timer([this] { look(); })) {
   Result<EventTimeline> loaded = file_.load();
   if (!loaded.ok()) parts_.env.log.warning("the timeline cannot be read").error(loaded.error());
   if (loaded.ok()) timeline_ = std::move(loaded).value();

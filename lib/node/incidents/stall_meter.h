@@ -22,7 +22,7 @@ class StallMeter {
 
   StallMeter(const NodeEnvironment& env, const LeaseOptions& lease) : env_(env), lease_(lease) {}
 
-  // To be called at much shorter intervals than kStallMinMs. Answers the stall since the last call, if there was one.
+  // To be called at least twice in kStallMinMs. Answers the stall since the last call, if there was one.
   std::optional<TimelineEvent> look();
 
  private:

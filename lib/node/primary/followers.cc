@@ -6,6 +6,7 @@
 namespace litefs {
 
 void Followers::joined(const NodeIdentity& replica) {
+  if (in_use_) in_use_();
   {
     MutexLock lock(mutex_);
     const Follower follower{
@@ -143,6 +144,7 @@ bool Followers::is_met_locked(const Need& need) const {
 }
 
 void Followers::wait(Need need, int64_t until_ms, Done done) {
+  if (in_use_) in_use_();
   Status now;
   {
     MutexLock lock(mutex_);
@@ -181,6 +183,11 @@ void Followers::end_waits(const Status& status, const std::function<bool(const W
 
 void Followers::end_met_waits() {
   end_waits({}, [this](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS { return is_met_locked(waiting.need); });
+}
+
+bool Followers::is_unused() {
+  MutexLock lock(mutex_);
+  return replicas_.empty() && waiting_.empty();
 }
 
 void Followers::expire(int64_t now_ms) {

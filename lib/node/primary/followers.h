@@ -39,7 +39,8 @@ class Followers {
   // The slowest replica that is expected checks and logs so much of a record in a millisecond.
   static constexpr uint64_t kLoggedBytesPerMs = 10'000;
 
-  explicit Followers(NodeId self) : self_(self) {}
+  // `in_use`, if given, is called when is_unused() may have become false.
+  explicit Followers(NodeId self, std::function<void()> in_use = nullptr) : self_(self), in_use_(std::move(in_use)) {}
 
   void joined(const NodeIdentity& replica);
   // `lacked`: what this node has and the replica has not, when it joins. `unsent`: what it has already of databases
@@ -52,6 +53,8 @@ class Followers {
   TxId acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable);
 
   std::vector<Follower> all();
+  // Whether no replica follows, and nothing waits for one.
+  bool is_unused();
   // Whether that node is this one, or a synced follower that has acknowledged these.
   bool has_all(NodeId node, const Positions& positions);
 
@@ -102,6 +105,7 @@ class Followers {
   void end_met_waits();
 
   const NodeId self_;
+  const std::function<void()> in_use_;
   Mutex mutex_;
   std::map<NodeId, Replica> replicas_ GUARDED_BY(mutex_);
   std::map<std::string, TxId> received_by_departed_ GUARDED_BY(mutex_);
