@@ -164,7 +164,8 @@ Status check_required(const litefs_options& given, const ConfigReport& report) {
   if (given.config_path) return {};
   if (!report.values.contains("data.dir"))
     return invalid_options("data_dir is missing; it names the directory for the data");
-  if (given.config_text || given.setting_count != 0 || given.primary_url || given.candidate != 0) return {};
+  const bool has_keys = given.config_text || given.setting_count != 0 || given.default_listen;
+  if (has_keys || given.primary_url || given.candidate != 0) return {};
   return invalid_options("primary_url is missing; a replica finds the primary by it, as http://host:20202");
 }
 

@@ -16,6 +16,7 @@ using namespace std::chrono_literals;
 using namespace litefs;  // NOLINT(*-using-namespace)
 
 constexpr auto kLong = 10min;
+constexpr const char* kSecret = "5d1c9a7e03b84f62c7e1d09a48f3b256e90a7c31d84b6f05a2c93e718d60f4bb";
 constexpr const char* kCreate = "PRAGMA journal_mode=WAL; CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x)";
 
 template <class Look>
@@ -337,8 +338,8 @@ TEST_CASE("tasks take no signals, and a child of fork() may destroy them") {
 }
 
 TEST_CASE("a replica of another cluster has not caught up") {
-  const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = std::string(64, 'a'); });
-  Options options{.dir = lone.top / "other", .secret = std::string(64, 'a'), .log = nullptr};
+  const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = kSecret; });
+  Options options{.dir = lone.top / "other", .secret = kSecret, .log = nullptr};
   Node(options).database("app.db").connect().execute(std::string(kCreate) + "; INSERT INTO t(x) VALUES('old')");
   options.cluster = ReplicaOf{lone.node.address()};
   const Database stranger = Node(options).database("app.db");
@@ -360,11 +361,9 @@ TEST_CASE("a node opens no port unasked") {
 
 TEST_CASE("a close fails if the replica has left without the last commit, and only then") {
   for (const bool writes_alone : {false, true}) {
-    const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = std::string(64, 'a'); });
-    const Node replica({.dir = lone.top / "replica",
-                        .secret = std::string(64, 'a'),
-                        .cluster = ReplicaOf{lone.node.address()},
-                        .log = nullptr});
+    const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = kSecret; });
+    const Node replica(
+        {.dir = lone.top / "replica", .secret = kSecret, .cluster = ReplicaOf{lone.node.address()}, .log = nullptr});
     replica.database("app.db").wait_for_table("t", kLong);
     lone.app.connect().execute("PRAGMA litefs_durability='replicas=1,timeout=10m'; INSERT INTO t(x) VALUES('a')");
     CHECK_THROWS_WITH(lone.node.hand_off(), doctest::Contains("has no port"));
