@@ -157,6 +157,35 @@ class Databases(DeployCase):
         self.assertEqual((self.top / "all/theirs.db").read_bytes(), upload)
         self.assertEqual(self.rows_in(self.top / "all/app.db"), [1, 2, 7])
 
+    def test_a_seed_does_not_beat_a_sqlite_file_that_the_archive_has(self):
+        first = self.directory("first")
+        for name in "app.db", "settings.db":
+            shutil.copy(self.plain_file(CREATE, insert("edited")), first / name)
+        self.assertEqual(self.job(first, f"sqlite3 -cmd '.timeout 60000' app.db '{insert(1)}'").returncode, 0)
+        for name, statements in ("rollback", [CREATE]), ("wal", [WAL, CREATE]):
+            shutil.copy(self.plain_file(*statements), (new := self.directory(name)) / "settings.db")
+            self.assertRegex(self.job(new, ":").stderr, "settings.db differs")
+            self.assertEqual(self.job(new, ":", "-on-conflict", "backup").returncode, 0)
+            self.assertEqual(self.rows_in(new / "settings.db"), ["edited"])
+
+    def test_a_replicas_seed_gives_way_to_a_sqlite_file_that_the_archive_has(self):
+        primary, replica = nodes = self.nodes(shares=True, start=False)
+        for name in "app.db", "settings.db":
+            shutil.copy(self.plain_file(CREATE, insert("edited")), primary.files / name)
+        shutil.copy(self.plain_file(CREATE), replica.files / "settings.db")
+        self.started(nodes)
+        until(lambda: self.content(replica, "settings.db") == self.content(primary, "settings.db"))
+
+    def test_a_sole_one_with_a_rollback_journal_is_replicated_before_it_is_written(self):
+        primary, replica = nodes = self.nodes(shares=True, start=False)
+        for node in nodes:
+            shutil.copy(self.plain_file(CREATE, insert(1)), node.files / "app.db")
+        self.started(nodes)
+        until(lambda: primary.position("app.db"))
+        replica.reach(primary, "app.db")
+        primary.sql("app.db", insert(2))
+        replica.until_rows([1, 2])
+
     def test_it_keeps_its_owner_and_its_private_folder_in_roots_directory(self):
         def rights(top):
             return [(path.stat().st_uid, path.stat().st_mode & 0o777) for path in (top / "db", top / "db/app.db")]

@@ -13,6 +13,7 @@
 #include "db/state/page_hashes.h"
 #include "env/data_layout.h"
 #include "env/meta_directories.h"
+#include "node/cluster/identity.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/wal.h"
@@ -116,11 +117,18 @@ Result<CommittedPages> open_committed_pages(FileSystem& files, const std::string
   return pages;
 }
 
+bool may_bring_first_data(const Options& options) {
+  const std::string& source = options.lease.first_data;
+  if (source.empty()) return options.candidate && options.lease.cluster_id == 0;
+  return options.candidate && (source == kAnyFirstData || source == advertised_url(options));
+}
+
 }  // namespace
 
 Options without_doubtful_guesses(FileSystem& files, Options options) {
   ServeOptions& serve = options.program.serve;
-  if (serve.choice.found.size() < 2) return options;
+  if (files.info(database_path(options.data_dir, kArchiveName)).ok()) serve.choice.found.clear();
+  if (serve.choice.found.size() == 1 && may_bring_first_data(options)) return options;
   std::erase_if(serve.choice.found, [&](const std::string& name) {
     const Result<std::unique_ptr<File>> file = files.open(serve.dir + "/" + name, OpenMode::kReadOnly);
     const Result<DatabaseHeader> header = file.ok() ? header_of(*file.value()) : file.error();

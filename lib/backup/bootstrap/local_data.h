@@ -23,8 +23,9 @@ Result<bool> has_history(FileSystem& files, const DatabasePaths& paths);
 Result<bool> has_any_history(FileSystem& files, const std::string& data_dir);
 // The names of the SQLite files below DATA/db that the options choose.
 Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Options& options);
-// Some of several guessed databases (FileChoice::found) may be uploads, which a switch to WAL mode would alter. So this
-// leaves only those that are in that mode already. The others become databases when SQLite writes them.
+// A guessed database (FileChoice::found) may be an upload, which a switch to WAL mode would alter, or a seed for a file
+// that the archive has. So this leaves none once the node has an archive. Before that it leaves those in WAL mode, and
+// the only one of a node that may bring the first data. The others become databases when SQLite writes them.
 Options without_doubtful_guesses(FileSystem& files, Options options);
 // After the WAL's last commit. All zero: there is no WAL.
 Result<WalAnchor> find_wal_end(FileSystem& files, const DatabasePaths& paths);

@@ -127,7 +127,7 @@ Status DaemonNode::make_keeper() {
     env_.log.info("the node's copy of the files lies among them; a backup of that directory must leave out .litefs*")
         .kv("directory", serve.dir);
   }
-  keeper_ = std::make_unique<FilesService>(without_doubtful_guesses(*files_, options_), displaced_from_.has_value());
+  keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
   env_.keeper = keeper_.get();
   return {};
 }

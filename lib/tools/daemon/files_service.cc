@@ -39,7 +39,6 @@ DatabasePlace database_place_of(const Options& options) {
 
 FilesService::FilesService(const Options& options, bool takes_directories)
     : settings_{.files = options.program.files,
-                .databases = database_place_of(options),
                 .keeps_own_changes = options.lease.promotes_on_write && options.candidate,
                 .takes_directories = takes_directories,
                 .has_application = !options.exec.empty(),
@@ -56,11 +55,12 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
   if (!options.lease.elects() || options.lease.is_in_bucket() || node.node_file().cluster() != 0 ||
       TRY(has_any_history(env.files, options.data_dir)))
     return {};
-  const DirectorySurvey survey = TRY(survey_directories(settings_.files, settings_.databases));
+  const DirectorySurvey survey = TRY(survey_directories(settings_.files, database_place_of(options)));
   // A package makes empty folders on every machine, so they count as data only beside a database.
   if (survey.files == 0 && (!survey.has_empty_folder || survey.databases.empty())) return {};
   env.log.info("storing the application's files").kv("files", survey.files).kv("size", size_text(survey.size_bytes));
   KeeperSettings settings = settings_;
+  settings.databases = database_place_of(options);
   settings.is_first_data = true;
   TRY(env.files.make_directories(databases_dir(options.data_dir)));
   settings.archive_path = database_path(options.data_dir, kArchiveName);
@@ -79,6 +79,7 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
 
 Status FilesService::start(Node& node) {
   const Options& options = node.options();
+  settings_.databases = database_place_of(options);  // the node's start has settled which guesses hold
   settings_.archive_path =
       options.fuse_dir.empty() ? database_path(options.data_dir, kArchiveName) : options.fuse_dir + "/" + kArchiveName;
   wake_ = Descriptor(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
