@@ -51,7 +51,7 @@ Keeper::Keeper(KeeperSettings settings, KeeperNote note, EventQueue& queue, Appl
       tree_(settings_.files.directories, settings_.databases, ".litefs-" + hex16(note_.content().id) + ".tmp"),
       changes_(queue, tree_),
       parts_{tree_, known_, changes_, queue},
-      recorder_(parts_, settings_, settings_.is_first_data ? 0 : note_.content().id, application),
+      recorder_(parts_, settings_, settings_.is_first_data ? 0 : note_.writer(), application),
       mapped_(tree_, application) {}
 
 Status Keeper::set_has_led(bool has_led) {
@@ -187,7 +187,9 @@ Status Keeper::follow(Archive& archive) {
   if (compared_.roots.empty()) TRY(compare(archive, head, was_replaced));
   head_ = head;
   TRY(database_attributes_.read(archive));
-  const bool keeps_newer = settings_.keeps_own_changes && compared_.unmarked.empty() && !note_.has_power_cut();
+  // A copy has given all files new times, so those do not tell which have changed here.
+  const bool keeps_newer =
+      settings_.keeps_own_changes && compared_.unmarked.empty() && !note_.has_power_cut() && note_.former_writer() == 0;
   const int64_t own_from_ns = keeps_newer ? note_.content().done_until_ns : INT64_MAX;
   TRY(mirror_.take(archive, to_place_, own_from_ns));
   if (!leads() || note_.content().has_led == 0) {
@@ -195,21 +197,26 @@ Status Keeper::follow(Archive& archive) {
     TRY(sift_changes(archive));
     TRY(mirror_.take(archive, to_place_, own_from_ns));
   }
-  return note_round();
+  TRY(note_round());
+  return note_.end_refetch();
 }
 
 Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_replaced) {
-  const KeeperNote::Content note = note_.content();
+  KeeperNote::Content note = note_.content();
   const std::optional<ArchiveRound> noted = TRY(archive.round(note.round));
   const bool is_exact = note.round == 0 || (noted && noted->stamp == note.stamp);
+  const bool is_refetched = note_.former_writer() != 0;
+  // The backup lacks this node's last rounds, so what they have stored is owed again.
+  const bool is_behind = is_refetched && head.writer == note_.former_writer() && head.number < note.round;
+  if (is_behind) note.done_until_ns = std::min(note.done_until_ns, head.began_ms * 1'000'000);
   // A crash may have come between a commit and its note.
-  const bool is_own_head = head.writer == note.id;
+  const bool is_own_head = is_behind || head.writer == note_.writer();
   const std::optional<ArchiveRound> base = is_own_head && (!is_exact || head.number == note.round + 1) ? head
                                            : is_exact ? noted.value_or(ArchiveRound())
-                                                      : TRY(archive.last_round_of(note.id));
+                                                      : TRY(archive.last_round_of(note_.writer()));
   const bool has_led_last = note.has_led != 0 && (is_own_head || (is_exact && head.number == note.round));
   if (!has_led_last) TRY(set_has_led(false));
-  const bool counts = !was_replaced && (has_led_last || (settings_.keeps_own_changes && is_exact));
+  const bool counts = !was_replaced && (has_led_last || (settings_.keeps_own_changes && (is_exact || is_behind)));
   const std::set<std::string> changed = base ? TRY(archive.changed_since(base->number)) : std::set<std::string>(), none;
   const std::unique_ptr<FileSystem> files = posix_file_system();
   for (const FileTree::Root& root : tree_.roots()) {
@@ -228,7 +235,8 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
   for (const FileTree::Root& root : tree_.roots()) {
     compared[root.key] = root.stamp;
     ComparisonTerms terms{base ? &changed : nullptr, note.done_until_ns, counts, false, note_.has_power_cut()};
-    const bool is_marked = TRY(note_.is_marked(root));
+    // Without a base, a refetched archive meets the directory as a new container's.
+    const bool is_marked = TRY(note_.is_marked(root)) && (base || !is_refetched);
     if (!is_marked) {
       compared_.unmarked.insert(root.key);
       // A container's image or entrypoint may bring files.

@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <climits>
+#include <cstddef>
 
 #include "changelog/page_codec.h"
 #include "env/clock.h"
@@ -16,10 +17,13 @@ namespace {
 struct StoredNote {
   KeeperNote::Content content;
   uint64_t hash = 0;
+  KeeperNote::Writers writers{};
+  uint64_t writers_hash = 0;
 };
 
-uint64_t hash_of_note(const KeeperNote::Content& content) {
-  return page_hash(0, ByteView(reinterpret_cast<const uint8_t*>(&content), sizeof content)).value;
+template <class Part>
+uint64_t hash_of_note(const Part& part) {
+  return page_hash(0, ByteView(reinterpret_cast<const uint8_t*>(&part), sizeof part)).value;
 }
 
 std::string marker_start(uint64_t id) { return "litefs " + hex16(id) + " "; }
@@ -35,7 +39,9 @@ Result<KeeperNote> KeeperNote::open(const std::string& data_dir) {
   if (size < 0) return errno_error(errno, "read " + path);
   KeeperNote note(std::move(file), path);
   note.boot_ = page_hash(0, as_bytes(system_clock()->boot_id())).value | 1U;
-  const bool is_valid = size == sizeof stored && stored.hash == hash_of_note(stored.content);
+  const bool is_valid =
+      static_cast<size_t>(size) >= offsetof(StoredNote, writers) && stored.hash == hash_of_note(stored.content);
+  if (is_valid && stored.writers_hash == hash_of_note(stored.writers)) note.writers_ = stored.writers;
   note.content_ =
       is_valid && stored.content.version == 1 ? stored.content : Content{.id = system_random()->nonzero_u64()};
   if (note.content_.boot != 0) return note;
@@ -45,7 +51,7 @@ Result<KeeperNote> KeeperNote::open(const std::string& data_dir) {
 }
 
 Status KeeperNote::store(bool syncs) const {
-  const StoredNote stored{content_, hash_of_note(content_)};
+  const StoredNote stored{content_, hash_of_note(content_), writers_, hash_of_note(writers_)};
   errno = ENOSPC;  // the cause of a short write
   if (pwrite(file_.get(), &stored, sizeof stored, 0) == sizeof stored && (!syncs || fdatasync(file_.get()) == 0))
     return {};
@@ -59,6 +65,14 @@ Status KeeperNote::set(const Content& content) {
   if (!stored.ok()) content_ = before;
   return stored;
 }
+
+Status KeeperNote::begin_refetch() {
+  if (writers_.former == 0) writers_.former = writer();
+  writers_.present = system_random()->nonzero_u64();
+  return store(true);
+}
+
+Status KeeperNote::end_refetch() { return std::exchange(writers_.former, 0) != 0 ? store(true) : Status(); }
 
 Result<bool> KeeperNote::is_marked(const FileTree::Root& root) const {
   const Result<Descriptor> file =

@@ -4,6 +4,9 @@
 // what it lacks is missing and not deleted. A note that cannot be read counts as none: the archive then wins
 // everywhere, and nothing of the directories is given up unkept.
 //
+// A copy of the data directory has the note too. If it has to fetch the archive anew, it writes its rounds under
+// another name from then on, so that neither node takes the other's rounds for its own.
+//
 // Thread rule: one thread.
 #pragma once
 
@@ -29,12 +32,25 @@ class KeeperNote {
     bool operator==(const Content&) const = default;
   };
 
+  // Follows the content's hash, with a hash of its own, where release 0.4.0 does not read. Zeros if it is not there.
+  struct Writers {
+    uint64_t present = 0;  // 0: Content::id
+    uint64_t former = 0;   // until the directories have been compared with the archive that is fetched anew
+  };
+
   // Waits for the lock, which a dying keeper may still have.
   static Result<KeeperNote> open(const std::string& data_dir);
 
   const Content& content() const { return content_; }
   // Writes without a sync, unless `boot` or `has_led` changes.
   Status set(const Content& content);
+  // As ArchiveRound::writer has this node's rounds.
+  uint64_t writer() const { return writers_.present != 0 ? writers_.present : content_.id; }
+  // Not 0: the archive is not the one that the note speaks of, and may have fewer rounds or more.
+  uint64_t former_writer() const { return writers_.former; }
+  // These two sync.
+  Status begin_refetch();
+  Status end_refetch();
   // Whether the machine has stopped without a sync since the files were last compared.
   bool has_power_cut() const { return content_.boot != 0 && content_.boot != boot_; }
   uint64_t present_boot() const { return boot_; }
@@ -50,6 +66,7 @@ class KeeperNote {
   Descriptor file_;
   std::string path_;
   Content content_;
+  Writers writers_;
   uint64_t boot_ = 0;
 };
 

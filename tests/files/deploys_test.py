@@ -37,6 +37,7 @@ class DeployCase(FilesCase):
         started = self.top / f"{directory.name}.started"
         node.command = lambda _: [node.program, "replicate", "-app-dir", directory, self.url, "--", "sh", "-c",
                                   f": > {started}; exec sleep infinity"]
+        node.environment.update(self.variables)
         node.start(wait=False)
         until(started.exists)
         return node
@@ -234,6 +235,60 @@ class OwnBackups(DeployCase):
         shutil.rmtree(self.place_of(first))
         self.assertEqual(self.sees(first, then="printf new > settings"), "old")
         self.assertEqual(self.sees(self.directory("second"), then="cat other"), "new1")
+
+    def move_as_to_another_disk(self, directory):
+        subprocess.run(["cp", "-a", directory, moved := self.top / "moved"], check=True)
+        shutil.rmtree(directory)
+        return moved
+
+    def test_changes_of_a_stopped_node_count_after_a_move_to_another_disk(self):
+        self.sees(first := self.directory("first", settings="old", private="1"), then=f"sqlite3 app.db '{CREATE}'")
+        place = self.place_of(first)
+        (first / "settings").write_text("new")
+        (first / "private").unlink()
+        moved = self.move_as_to_another_disk(first)
+        self.assertEqual(self.sees(moved, then="ls -I 'app.db*'"), "newsettings\n")
+        self.assertTrue((place / ARCHIVE).exists())
+        self.assertEqual(self.sees(self.directory("second"), then="ls -I 'app.db*'"), "newsettings\n")
+        self.assertFalse(place.exists())
+
+    def test_changes_that_only_the_lost_archive_had_count(self):
+        self.sees(first := self.directory("first", settings="old", private="1"), then=f"sqlite3 app.db '{CREATE}'")
+        shutil.copytree(self.store, self.top / "earlier")
+        self.sees(first, then="printf new > settings; rm private")
+        shutil.rmtree(self.store), shutil.rmtree(self.place_of(first))
+        (self.top / "earlier").rename(self.store)
+        self.assertEqual(self.sees(first, then="ls -I 'app.db*'"), "newsettings\n")
+        self.assertEqual(self.sees(self.directory("second"), then="ls -I 'app.db*'"), "newsettings\n")
+
+    def test_neither_a_copy_nor_its_original_undoes_the_others_changes(self):
+        self.sees(first := self.directory("first", settings="old", private="1"), then=f"sqlite3 app.db '{CREATE}'")
+        subprocess.run(["cp", "-a", first, copy := self.top / "copy"], check=True)
+        self.sees(first, then="rm private")
+        self.assertEqual(self.sees(copy, then="ls -I 'app.db*'; printf new > settings"), "oldsettings\n")
+        self.assertEqual(self.sees(first), "new")
+
+    def test_a_node_that_has_lost_its_archive_does_not_lead_while_the_store_is_away(self):
+        self.use_s3()
+        node = self.service(directory := self.directory("app", settings="1"))
+        self.assertEqual(subprocess.run(["sqlite3", directory / "app.db", WAL, CREATE]).returncode, 0)
+        until(lambda: self.ask(node, "backup", "sync").returncode == 0)
+        node.kill()
+        shutil.rmtree(self.place_of(directory))
+        self.relay.down()
+        node.start(wait=False)
+        until(lambda: node.status().get("role") == "primary" or "not the last primary" in str(node.status()))
+        self.assertNotEqual(node.status()["role"], "primary")
+        self.relay.up()
+        until(lambda: ARCHIVE in node.names())
+
+    def test_an_abandoned_archive_stays_with_its_kept_copies(self):
+        self.sees(first := self.directory("first", settings="1"))
+        place = self.place_of(first)
+        (place / "meta" / ARCHIVE / "lost/files-1").mkdir(parents=True)
+        shutil.rmtree(first)
+        self.assertIn(str(place), self.job(self.directory("second"), ":").stderr)
+        self.assertTrue((place / ARCHIVE).exists())
 
     def test_an_archive_that_has_begun_in_the_directory_stays_there(self):
         directory = self.directory("app", settings="1")

@@ -11,6 +11,7 @@
 #include "env/clock.h"
 #include "env/data_layout.h"
 #include "env/directory_tree.h"
+#include "files/keeper_note.h"
 
 namespace litefs {
 namespace {
@@ -55,17 +56,19 @@ Result<uint64_t> device_for(FileSystem& files, std::string path) {
   return TRY(files.info(path)).device;
 }
 
-// Kept copies stay, as their data directory may only have moved to another volume.
-Status remove_if_abandoned(FileSystem& files, const std::string& place) {
+// Kept copies stay, as their data directory may only have moved to another volume. They share pages with the archive.
+Status remove_if_abandoned(FileSystem& files, const Log& log, const std::string& place) {
   if (!is_own_directory(files, place) || TRY(files.info(place + kOwnerName)).links != 1) return {};
-  const std::string meta = place + "/meta", lost = meta + "/" + kArchiveName + "/lost";
-  const bool has_kept_copies = !TRY(paths_in(files, lost)).empty();
-  for (const std::string& directory : {directory_of(lost), place}) {
-    for (const std::string& path : TRY(paths_in(files, directory))) {
-      if (path != lost && path != meta && path != place + kOwnerName) TRY(remove_tree(files, path));
-    }
+  if (!TRY(paths_in(files, place + "/meta/" + kArchiveName + "/lost")).empty()) {
+    log.warning("an archive without a data directory has kept copies; remove it if you do not need them")
+        .kv("directory", place);
+    return {};
   }
-  return has_kept_copies ? Status() : remove_tree(files, place);
+  // The owner goes last, so that the next start finishes the removal.
+  for (const std::string& path : TRY(paths_in(files, place))) {
+    if (path != place + kOwnerName) TRY(remove_tree(files, path));
+  }
+  return remove_tree(files, place);
 }
 
 Status fill_place(FileSystem& files, const std::string& place, const std::string& text) {
@@ -83,28 +86,39 @@ Status fill_place(FileSystem& files, const std::string& place, const std::string
   return {};
 }
 
+// An error: that is unknown.
+Result<bool> owns_archive_place(FileSystem& files, const std::string& data_dir, const FileInfo& text) {
+  if (text.links == 1 || !has_archive_apart(data_dir)) return false;
+  const std::string place = databases_dir(data_dir, kArchiveName);
+  const Result<FileInfo> owner = files.info(place + kOwnerName);
+  if (owner.ok()) return owner.value().is_same_file(text) && TRY(files.info(place)).uid == geteuid();
+  // The node may have got another user.
+  if (owner.error().code() == ErrorCode::kNotFound || is_lack_of_rights(owner.error())) return false;
+  return owner.error().with_context("the archive of the files cannot be reached");
+}
+
 }  // namespace
 
-Status drop_stale_archive_places(FileSystem& files, const std::string& data_dir) {
+Status forget_lost_archive_place(FileSystem& files, const Log& log, const std::string& data_dir) {
   const std::string text = data_dir + "/" + kArchiveDirName;
   if (TRY(files.exists(text + ".new"))) TRY(files.remove(text + ".new"));
-  if (const Result<FileInfo> own = files.info(text); own.ok() && S_ISREG(own.value().mode)) {
-    const std::string place = databases_dir(data_dir, kArchiveName);
-    const Result<FileInfo> owner = files.info(place + kOwnerName);
-    const bool is_owner = is_own_directory(files, place) && owner.ok() && owner.value().is_same_file(own.value());
-    if (!is_owner) {
-      // By its note the keeper would take what the backup has got since for its own rounds, and the directory's older
-      // files for changes.
-      TRY(files.remove_if_there(data_dir + "/files"));
-      TRY(files.sync_directory(data_dir));
-      TRY(files.remove(text));
-    }
-  }
+  const Result<FileInfo> own = files.info(text);
+  if (!own.ok() || !S_ISREG(own.value().mode) || TRY(owns_archive_place(files, data_dir, own.value()))) return {};
+  log.info("the archive of the files has not come along with the data directory, and is fetched from the backup");
+  if (TRY(files.exists(data_dir + "/files"))) TRY(TRY(KeeperNote::open(data_dir)).begin_refetch());
+  // A node that led without the store would begin a second archive.
+  TRY(files.remove_if_there(data_dir + "/last-holder"));
+  TRY(files.sync_directory(data_dir));
+  return files.remove(text);
+}
+
+Status remove_abandoned_archive_places(FileSystem& files, const Log& log, const std::string& data_dir) {
   const std::string places = places_directory();
   if (!is_own_directory(files, places)) return {};
+  if (TRY(files.exists(data_dir + "/files")) && !TRY(files.exists(database_path(data_dir, kArchiveName)))) return {};
   // Another node may be making or removing one. The next start tries again.
   for (const std::string& place : TRY(paths_in(files, places)))
-    static_cast<void>(remove_if_abandoned(files, place).ok());
+    static_cast<void>(remove_if_abandoned(files, log, place).ok());
   return {};
 }
 

@@ -15,14 +15,18 @@
 // Thread rule: plain functions, for the start of the node that has the data directory.
 #pragma once
 
+#include "base/log.h"
 #include "config/options.h"
 #include "env/file.h"
 
 namespace litefs {
 
-// Removes all places that belong to nobody. If DATA/archive names a place that is gone or not its own, the node forgets
-// that and the keeper's note, so its files count as a new container's.
-Status drop_stale_archive_places(FileSystem& files, const std::string& data_dir);
+// If DATA/archive names a place that is gone or not its own, the node forgets that place, and does not lead before it
+// has fetched the archive from the backup. An error: it is unknown whose the place is.
+Status forget_lost_archive_place(FileSystem& files, const Log& log, const std::string& data_dir);
+// Removes the places that belong to nobody and have no kept copies. It waits for a later start while this node lacks an
+// archive that it has had, as one of them may be that.
+Status remove_abandoned_archive_places(FileSystem& files, const Log& log, const std::string& data_dir);
 // For a node that has no archive yet. It does nothing if there is no such place on the volume, or if the node could not
 // fetch a lost archive before it leads.
 Status make_archive_place(FileSystem& files, const Options& options);

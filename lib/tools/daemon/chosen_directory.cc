@@ -101,7 +101,7 @@ bool ChosenDirectory::is_taken() {
   return directory.ok() && has_rival(*directory.value());
 }
 
-Status ChosenDirectory::take() {
+Status ChosenDirectory::take(const Log& log) {
   const ServeOptions& serve = options_.program.serve;
   if (serve.dir.empty()) return {};
   if (is_data_dir_locked(options_.data_dir))
@@ -124,7 +124,7 @@ Status ChosenDirectory::take() {
   const bool is_apart = !is_old && keeps_sockets_apart(options_) && take_sockets_dir();
   if (!is_apart) TRY(files_.remove_if_there(options_.data_dir + "/" + kSocketsFileName));
   TRY(is_apart ? keep_sockets_apart(root) : make_link(options_.data_dir, root));
-  TRY(keep_archive_apart(root));
+  TRY(keep_archive_apart(root, log));
   lock_ = std::move(directory);
   return {};
 }
@@ -152,9 +152,10 @@ Status ChosenDirectory::take_placed_archive(const std::string& root) {
 
 // An archive that has begun among the application's files stays there. So does one that might not fit on the data
 // directory's volume.
-Status ChosenDirectory::keep_archive_apart(const std::string& root) {
+Status ChosenDirectory::keep_archive_apart(const std::string& root, const Log& log) {
   const std::string& data_dir = options_.data_dir;
-  if (options_.program.files.is_on()) TRY(drop_stale_archive_places(files_, data_dir));
+  TRY(forget_lost_archive_place(files_, log, data_dir));
+  if (options_.program.files.is_on()) TRY(remove_abandoned_archive_places(files_, log, data_dir));
   if (has_archive_apart(data_dir)) return take_placed_archive(root);
   if (!options_.program.files.is_on()) return {};
   if (TRY(files_.exists(root + "/" + kArchiveName)) || TRY(files_.exists(DatabasePaths(data_dir, kArchiveName).meta())))

@@ -32,7 +32,7 @@ class ChosenDirectory {
   // Whether another node has the data directory, or one of the patterns.
   bool is_taken();
   // Makes the directory and the link, and holds the lock from then on. kBusy: is_taken().
-  Status take();
+  Status take(const Log& log);
   // Where take() has put the node's archive, because a restore has brought another. Empty: it has not.
   const std::string& kept_archive() const { return kept_archive_; }
 
@@ -46,7 +46,7 @@ class ChosenDirectory {
   Status write_patterns(const std::string& directory);
   Status make_link(const std::string& directory, const std::string& root);
   Status take_placed_archive(const std::string& root);
-  Status keep_archive_apart(const std::string& root);
+  Status keep_archive_apart(const std::string& root, const Log& log);
   Status clear_place_of_link(const std::string& root);
   Status write_path(const std::string& name, const std::string& path);
   bool take_sockets_dir();

@@ -63,7 +63,8 @@ Status DaemonNode::start(const Start& how) {
   TRY(databases_.data_dir.check_link(options_.program.serve.dir));
   const std::string own_file = options_.data_dir + "/" + kChosenName;
   if (displaced_from_) TRY(put_copied_state_aside());
-  Status started = take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(); });
+  Status started =
+      take_from_predecessor(env_.runtime, parts_.predecessor_max, [this] { return directory_->take(env_.log); });
   if (const std::string& kept = directory_->kept_archive(); !kept.empty()) {
     env_.log.warning("a restored archive of the files replaces this node's; 'litefs kept remove' frees its room")
         .kv("kept", kept);
