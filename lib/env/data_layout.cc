@@ -23,6 +23,15 @@ std::string path_named_by(const std::string& file) {
   return size > 0 && path[0] == '/' ? std::string(path, static_cast<size_t>(size)) : "";
 }
 
+// Empty also in a copy of the data directory, whose text names the original's place (tools/daemon/archive_place.h).
+std::string archive_place_named_by(const std::string& text) {
+  std::string place = path_named_by(text);
+  struct stat own {};
+  struct stat owner {};
+  if (place.empty() || lstat(text.c_str(), &own) != 0 || lstat((place + "/owner").c_str(), &owner) != 0) return place;
+  return own.st_dev == owner.st_dev && own.st_ino == owner.st_ino ? place : "";
+}
+
 }  // namespace
 
 std::string databases_dir(const std::string& data_dir) {
@@ -33,7 +42,7 @@ std::string databases_dir(const std::string& data_dir) {
 bool has_archive_apart(const std::string& data_dir) {
   struct stat info {};
   const std::string path = data_dir + "/" + kArchiveDirName;
-  return lstat(path.c_str(), &info) == 0 && (S_ISDIR(info.st_mode) || !path_named_by(path).empty());
+  return lstat(path.c_str(), &info) == 0 && (S_ISDIR(info.st_mode) || !archive_place_named_by(path).empty());
 }
 
 std::string databases_dir(const std::string& data_dir, const std::string& name) {

@@ -290,6 +290,13 @@ class OwnBackups(DeployCase):
         self.assertIn(str(place), self.job(self.directory("second"), ":").stderr)
         self.assertTrue((place / ARCHIVE).exists())
 
+    def test_a_copy_that_has_not_started_does_not_reach_the_originals_archive(self):
+        self.sees(first := self.directory("first", settings="1"), then=f"sqlite3 app.db '{CREATE}'")
+        (self.place_of(first) / "meta" / ARCHIVE / "lost/files-1").mkdir(parents=True)
+        subprocess.run(["cp", "-a", first, copy := self.top / "copy"], check=True)
+        lists = [self.command("kept", "list", "-data", top / ".litefs").stdout for top in (first, copy)]
+        self.assertEqual([ARCHIVE in text for text in lists], [True, False])
+
     def test_an_archive_that_has_begun_in_the_directory_stays_there(self):
         directory = self.directory("app", settings="1")
         for state in directory / "state", self.top / "state":

@@ -9,6 +9,7 @@
 #include "db/state/shared_pages.h"
 #include "env/data_entries.h"
 #include "env/directory_tree.h"
+#include "env/meta_directories.h"
 
 namespace litefs {
 namespace {
@@ -83,7 +84,7 @@ Result<std::vector<std::string>> former_directories(FileSystem& files, const std
 
 Status put_node_state_aside(FileSystem& files, const Log& log, const std::string& data_dir) {
   const std::vector<std::string> earlier = TRY(former_directories(files, data_dir));
-  for (const std::string& meta : TRY(paths_in(files, data_dir + "/meta"))) {
+  for (const std::string& meta : TRY(meta_folders(files, data_dir))) {
     const std::optional<std::string> name = unescape_database_name(entry_name_of(meta));
     if (!name) continue;
     const DatabasePaths paths(data_dir, *name);
