@@ -1,9 +1,11 @@
 """Files that a new container brings, that two containers change at once, and that hold the node's own."""
 
 import contextlib
+import fcntl
 import os
 import shutil
 import sqlite3
+import struct
 import subprocess
 from pathlib import Path
 from unittest import mock
@@ -11,6 +13,7 @@ from unittest import mock
 from support.case import main
 from support.files import ARCHIVE, FilesCase
 from support.node import CREATE, LIMIT_S, WAL, insert, new_port, until
+from support.sandbox import command
 
 
 class DeployCase(FilesCase):
@@ -296,6 +299,37 @@ class OwnBackups(DeployCase):
         subprocess.run(["cp", "-a", first, copy := self.top / "copy"], check=True)
         lists = [self.command("kept", "list", "-data", top / ".litefs").stdout for top in (first, copy)]
         self.assertEqual([ARCHIVE in text for text in lists], [True, False])
+
+    def test_each_start_logs_where_the_archive_lies(self):
+        directory = self.directory("app", settings="1")
+        for _ in range(2):
+            log = self.job(directory, ":").stderr
+            self.assertIn(str(self.place_of(directory)), log)
+
+    def test_without_a_lease_the_archive_stays_in_the_directory(self):
+        self.use_s3()
+        self.relay.refuse_condition()
+        ended = self.job(directory := self.directory("app", settings="1"), ":")
+        self.assertIn("goes on without a lease", ended.stderr)
+        self.assertEqual((ended.returncode, (directory / ARCHIVE).exists()), (0, True))
+
+    def test_the_archive_stays_in_an_encrypted_directory(self):
+        add_key, set_policy = 0xC0506617, 0x800C6613  # <linux/fscrypt.h>
+        disk, volume = self.top / "disk", self.directory("volume")
+        command("mkfs.ext4", "-qO", "encrypt", disk, "256M")
+        try:
+            command("mount", disk, volume)
+            self.addCleanup(command, "umount", "-l", volume)
+            (directory := volume / "app").mkdir()
+            self.addCleanup(os.close, opened := os.open(directory, os.O_RDONLY))
+            key = fcntl.ioctl(opened, add_key, struct.pack("I36xI36x", 2, 64) + os.urandom(64))[8:24]
+            fcntl.ioctl(opened, set_policy, bytes([2, 1, 4, 0, 0, 0, 0, 0]) + key)
+            (directory / "settings").write_text("1")
+        except (OSError, RuntimeError) as error:
+            self.skipTest(f"this machine cannot encrypt a directory: {error}")
+        self.use_for_state(volume / "state")
+        self.sees(directory)
+        self.assertEqual([(directory / ARCHIVE).exists(), (volume / "state").exists()], [True, False])
 
     def test_an_archive_that_has_begun_in_the_directory_stays_there(self):
         directory = self.directory("app", settings="1")

@@ -1,5 +1,7 @@
 #include "backup/bootstrap/bootstrap.h"
 
+#include <sys/stat.h>
+
 #include <memory>
 #include <optional>
 #include <vector>
@@ -125,6 +127,17 @@ Status start_from_backup(const BootstrapParts& parts) {
   return start_new_node(parts, files);
 }
 
+// Without a lease, a node would not fetch an archive that has stayed behind (tools/daemon/archive_place.h).
+Status give_up_unused_archive_place(FileSystem& files, const std::string& data_dir) {
+  const std::string text = data_dir + "/" + kArchiveDirName;
+  const DatabasePaths archive(data_dir, kArchiveName);
+  if (!TRY(files.exists(text)) || !S_ISREG(TRY(files.info(text)).mode) || TRY(files.exists(archive.database())) ||
+      TRY(files.exists(archive.meta())))
+    return {};
+  TRY(files.remove(text));
+  return files.sync_directory(data_dir);
+}
+
 }  // namespace
 
 Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings) {
@@ -181,6 +194,7 @@ Result<Options> with_possible_lease(const NodeEnvironment& environment, const Op
     return probed.error().with_context("lease.type: bucket");
   environment.log.warning("this node goes on without a lease, so it must stop before the next one starts")
       .error(probed.error());
+  TRY(give_up_unused_archive_place(environment.files, options.data_dir));
   Options alone = options;
   alone.lease.type = LeaseType::kStatic;
   alone.lease.promotes_on_write = false;

@@ -1,5 +1,6 @@
 #include "tools/daemon/archive_place.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -48,6 +49,12 @@ bool is_among_applications_files(const std::string& path, const Options& options
   };
   return has_it(options.program.serve.dir) ||
          std::ranges::any_of(options.program.files.directories, has_it, &FilesOptions::Directory::path);
+}
+
+// By fscrypt, which covers a directory and not its volume.
+bool is_encrypted_directory(const std::string& path) {
+  struct statx info = {};
+  return statx(AT_FDCWD, path.c_str(), 0, 0, &info) == 0 && (info.stx_attributes & STATX_ATTR_ENCRYPTED) != 0;
 }
 
 // Of the directory, or of the nearest one above it that exists.
@@ -124,7 +131,9 @@ Status remove_abandoned_archive_places(FileSystem& files, const Log& log, const 
 
 Status make_archive_place(FileSystem& files, const Options& options) {
   const std::string places = places_directory(), text = options.data_dir + "/" + kArchiveDirName;
-  if (!options.lease.is_in_bucket() || places.empty() || is_among_applications_files(places, options)) return {};
+  if (!options.lease.is_in_bucket() || places.empty() || is_among_applications_files(places, options) ||
+      is_encrypted_directory(options.data_dir))
+    return {};
   const Result<uint64_t> device = device_for(files, places);
   if (!device.ok() || device.value() != TRY(files.info(options.data_dir + "/.")).device) return {};
   const std::string place = places + "/" + hex16(system_random()->u64());

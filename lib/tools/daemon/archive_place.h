@@ -27,8 +27,8 @@ Status forget_lost_archive_place(FileSystem& files, const Log& log, const std::s
 // Removes the places that belong to nobody and have no kept copies. It waits for a later start while this node lacks an
 // archive that it has had, as one of them may be that.
 Status remove_abandoned_archive_places(FileSystem& files, const Log& log, const std::string& data_dir);
-// For a node that has no archive yet. It does nothing if there is no such place on the volume, or if the node could not
-// fetch a lost archive before it leads.
+// For a node that has no archive yet. It does nothing if there is no such place on the volume, if the data directory is
+// encrypted, or if the node could not fetch a lost archive before it leads.
 Status make_archive_place(FileSystem& files, const Options& options);
 
 }  // namespace litefs

@@ -24,6 +24,17 @@ namespace {
 // For so long a program that unpacks its directory may take from its first database to its last.
 constexpr std::chrono::seconds kUnpackedWithin{1};
 
+void log_archive_place(const Log& log, const Options& options) {
+  if (!is_data_dir_among_databases(options)) return;
+  if (meta_directory(options.data_dir, kArchiveName) == options.data_dir + "/meta") {
+    log.info("the node's copy of the files lies among them; a backup of that directory must leave out .litefs*")
+        .kv("directory", options.program.serve.dir);
+  } else {
+    log.info("the node's copy of the files lies outside of their directory")
+        .kv("directory", databases_dir(options.data_dir, kArchiveName));
+  }
+}
+
 }  // namespace
 
 DaemonNode::DaemonNode(const Parts& parts, PlannedNode plan, std::unique_ptr<DaemonFrontEnd> front_end)
@@ -98,6 +109,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   }
   services_ = TRY(std::move(made));
   Node& node = services_->node();
+  if (keeper_) log_archive_place(env_.log, options_);
   lock_file_ = TRY(files_->info(options_.data_dir + "/lock"));
   primary_service_ = TRY(PrimaryService::start(node));
   if (parts_.config.has_trace()) trace_.emplace(node.watchers(), parts_.config.trace());
@@ -123,11 +135,6 @@ Status DaemonNode::make_keeper() {
       (has_archive_apart(options_.data_dir) && TRY(files_->exists(serve.dir + "/" + kMarkerName)));
   if (serve.choice.finds_by_use && (displaced_from_ || !has_had_archive))
     serve.choice.found = guess_databases(serve.dir, serve.choice);
-  if (is_data_dir_among_databases(options_) &&
-      meta_directory(options_.data_dir, kArchiveName) == options_.data_dir + "/meta") {
-    env_.log.info("the node's copy of the files lies among them; a backup of that directory must leave out .litefs*")
-        .kv("directory", serve.dir);
-  }
   keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
   env_.keeper = keeper_.get();
   return {};
