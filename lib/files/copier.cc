@@ -24,18 +24,22 @@ constexpr int64_t kLateShownMs = 60'000;
 constexpr size_t kLateShownMax = 10;
 // A writer that syncs leaves no page dirty for so long.
 constexpr int64_t kUnsyncedForMs = 1000;
-constexpr size_t kUnsyncedLogsMax = 1000;
+// The kernel's own writeback, or another program's sync(2), seldom follows a write so soon and so often.
+constexpr int kSyncsTrusted = 3;
+constexpr size_t kSyncRecordsMax = 1000;
 
-// By cachestat(2), which Linux has from 6.5 on. False also if that cannot tell, as in memory or on an overlay.
-bool is_known_synced(int file) {
+// By cachestat(2), which Linux has from 6.5 on. Nothing: it cannot tell, as in memory or on an overlay.
+std::optional<bool> is_on_the_disk(int file) {
   constexpr long kCachestat = 451;  // on all architectures
   const uint64_t whole_file[2] = {};
   struct {
     uint64_t cached, dirty, writeback, evicted, recently_evicted;
   } pages = {};
   struct statfs volume = {};
-  return fstatfs(file, &volume) == 0 && volume.f_type != TMPFS_MAGIC && volume.f_type != RAMFS_MAGIC &&
-         syscall(kCachestat, file, whole_file, &pages, 0) == 0 && pages.cached != 0 && pages.dirty == 0;
+  if (fstatfs(file, &volume) != 0 || volume.f_type == TMPFS_MAGIC || volume.f_type == RAMFS_MAGIC ||
+      syscall(kCachestat, file, whole_file, &pages, 0) != 0 || pages.cached == 0)
+    return std::nullopt;
+  return pages.dirty == 0;
 }
 
 }  // namespace
@@ -136,7 +140,7 @@ Result<Copier::Copy> Copier::read_file(Round& round, const std::string& path, co
     entry.content = read.hashes;
     entry.size_bytes = read.size_bytes;
     const bool is_log =
-        read.is_text && !read.was_overwritten && is_named_as_log(path) && stays_unsynced(path, file.get());
+        read.is_text && !read.was_overwritten && is_named_as_log(path) && stays_unsynced(path, file.get(), stamp);
     parts_.changes.set_log(path, is_log);
     is_log&& change.is_open ? void(late_ms_[path] = steady_ms()) : void(late_ms_.erase(path));
     copy.is_store = !is_log && stored && (is_open || stamp.size_bytes > kChunkBytes);
@@ -153,13 +157,37 @@ Result<Copier::Copy> Copier::read_file(Round& round, const std::string& path, co
   return copy;
 }
 
-bool Copier::stays_unsynced(const std::string& path, int file) {
-  if (is_known_synced(file)) {
-    unsynced_since_ms_.erase(path);
+bool Copier::stays_unsynced(const std::string& path, int file, const FileStamp& stamp) {
+  if (sync_records_.size() > kSyncRecordsMax) {
+    std::erase_if(sync_records_, [](const auto& record) { return record.second.syncs < kSyncsTrusted; });
+    if (sync_records_.size() > kSyncRecordsMax / 2) sync_records_.clear();
+  }
+  SyncRecord& record = sync_records_[{stamp.device, stamp.inode}];
+  // A new file may have got the inode of a removed one.
+  if (std::exchange(record.size_bytes, stamp.size_bytes) > stamp.size_bytes) record.unsynced_since_ms.reset();
+  // A writer that syncs in groups has dirty pages at most readings.
+  if (record.syncs == kSyncsTrusted) return false;
+  const std::optional<bool> is_synced = is_on_the_disk(file);
+  if (is_synced.value_or(false)) {
+    const bool is_recent = (file_clock_ns() - stamp.ctime_ns) / 1'000'000 < kUnsyncedForMs;
+    if (is_recent && std::exchange(record.synced_ctime_ns, stamp.ctime_ns) != stamp.ctime_ns) ++record.syncs;
+    record.unsynced_since_ms.reset();
     return false;
   }
-  if (unsynced_since_ms_.size() > kUnsyncedLogsMax) unsynced_since_ms_.clear();
-  return steady_ms() - unsynced_since_ms_.try_emplace(path, steady_ms()).first->second >= kUnsyncedForMs;
+  const int64_t since_ms = record.unsynced_since_ms.value_or(steady_ms());
+  record.unsynced_since_ms = since_ms;
+  if (steady_ms() - since_ms < kUnsyncedForMs) return false;
+  if (!is_synced.has_value() && !late_ms_.contains(doubtful_log_)) doubtful_log_ = path;
+  return true;
+}
+
+std::string Copier::warning() const {
+  if (!late_ms_.contains(doubtful_log_)) return "";
+  const std::string path = parts_.tree.shown(doubtful_log_);
+  return path +
+         " is taken for a log, and can lose its last ten seconds, as this system does not tell whether it is synced. "
+         "If it has data, give it another name and folder. Otherwise set files.exclude: [\"" +
+         literal_pattern(path) + "\"]";
 }
 
 Result<bool> Copier::puts_off(const std::string& path, const Change& change, const FileStamp& stamp) {

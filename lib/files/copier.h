@@ -60,14 +60,24 @@ class Copier {
   std::string too_busy();
   // Some of the logs and uploads that have been left for later, as this machine names them.
   std::vector<std::string> late_files();
+  // For the status, while a log is copied late although its writer may sync it. Empty: there is none.
+  std::string warning() const;
 
  private:
+  // What the readings of a file that is named as a log have found.
+  struct SyncRecord {
+    std::optional<int64_t> unsynced_since_ms{};
+    int syncs = 0;  // of different, recent writes
+    int64_t synced_ctime_ns = 0;
+    uint64_t size_bytes = 0;
+  };
+
   Result<std::optional<Copy>> copy_missing(Round& round, const std::string& path, const Need& need);
   Result<std::optional<Copy>> copy_file(Round& round, const std::string& path, const Change& change,
                                         const FileStamp& stamp);
   Result<Copy> read_file(Round& round, const std::string& path, const Change& change);
-  // Whether all readings for a while have found bytes that are not on the disk yet.
-  bool stays_unsynced(const std::string& path, int file);
+  // Whether all readings for a while have found bytes that may not be on the disk, and the writer is not known to sync.
+  bool stays_unsynced(const std::string& path, int file, const FileStamp& stamp);
   Result<bool> puts_off(const std::string& path, const Change& change, const FileStamp& stamp);
   Status check_limits(Round& round, const std::string& path, const FileStamp& stamp) const;
   bool is_in_place(const std::string& path, const FileStamp& stamp, const std::optional<FileEntry>& old) const;
@@ -76,8 +86,9 @@ class Copier {
   FileReader& reader_;
   const uint64_t bytes_max_;
   std::map<std::string, int64_t> late_ms_;
-  std::map<std::string, int64_t> new_since_ms_;       // of open files that may be uploads in progress
-  std::map<std::string, int64_t> unsynced_since_ms_;  // of files that are named as logs
+  std::map<std::string, int64_t> new_since_ms_;                       // of open files that may be uploads in progress
+  std::map<std::pair<uint64_t, uint64_t>, SyncRecord> sync_records_;  // by device and inode
+  std::string doubtful_log_;  // the last one of which the kernel has not told whether it is synced
   bool waits_for_uploads_ = false;
   std::map<std::string, int64_t> busy_until_ms_;  // when the next try is due, even if the file is still being written
 };

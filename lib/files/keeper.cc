@@ -380,7 +380,7 @@ void Keeper::report_troubles(KeeperReport& report) {
   report.warning = foreign != changes_.all().end() ? foreign->second.trouble : leads() ? "" : mirror_.foreign_trouble();
   if (!report.warning.empty()) report.warning = "one of root's files is left out: " + report.warning;
   for (const std::string& more : {compared_.mass_removal, conflicts_warning(tree_, known_), mirror_.lost().warning(),
-                                  recorder_.archiver().warning()})
+                                  recorder_.archiver().warning(), leads() ? recorder_.copier().warning() : ""})
     report.warning += (report.warning.empty() || more.empty() ? "" : "; ") + more;
 }
 

@@ -43,6 +43,7 @@ class Recorder {
   // Fills in what the rounds have left out.
   void rest(KeeperReport& report);
   const ArchiverWatch& archiver() const { return archiver_; }
+  const Copier& copier() const { return copier_; }
   int64_t verified_until_ns() const { return reader_.verified_until_ns(); }
 
  private:

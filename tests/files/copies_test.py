@@ -123,6 +123,29 @@ class Operations(FilesCase):
                 self.sync(primary)
                 self.assertEqual(self.restored(primary, "orders.log"), self.content(primary, "orders.log"))
 
+    def test_a_log_whose_writer_is_known_to_sync_is_covered_between_its_syncs(self):
+        primary, _ = self.nodes()
+        with open(primary.files / "orders.log", "ab", buffering=0) as file:
+            for _ in range(10):
+                file.write(b"order\n"), os.fsync(file.fileno())
+                if not kernel_knows_as_synced(file):
+                    self.skipTest("the kernel does not tell whether this file is synced")
+                self.sync(primary)
+            began = time.monotonic()
+            while time.monotonic() < began + 3:  # longer than an unsynced file takes to count as a log
+                file.write(b"order\n")
+                self.sync(primary)
+                self.assertEqual(self.restored(primary, "orders.log"), self.content(primary, "orders.log"))
+
+    def test_the_status_warns_of_a_late_log_whose_syncs_cannot_be_seen(self):
+        node = self.with_files(self.node())
+        command("mount", "-t", "tmpfs", "none", node.files)
+        self.addCleanup(command, "umount", "-l", node.files)
+        self.until_ready(node.start())
+        with open(node.files / "orders.log", "ab", buffering=0) as file:
+            until(lambda: file.write(b"order\n") and files_of(node)["open"])
+            self.assertIn(f'files.exclude: ["{file.name}"]', files_of(node)["warning"])
+
     def test_only_gits_own_lock_files_are_left_out(self):
         primary, _ = self.nodes()
         run("mkdir -p x.git/.git x.git/web r.git/refs; cd x.git; touch Cargo.lock web/yarn.lock .git/index.lock;"
