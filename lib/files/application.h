@@ -16,7 +16,7 @@ class Application {
   virtual void resume() = 0;
   // The files that they can write through a mapping, by their real paths.
   virtual std::set<std::string> mapped_files() = 0;
-  // Whether one has this file open as a store does: for reading and writing at any offset.
+  // Whether one has this file open as a store does: for writing at any offset.
   virtual bool may_overwrite(const std::string& real_path) = 0;
 };
 

@@ -28,6 +28,12 @@ for number in itertools.count():
     for offset in 0, 30_000_000:
         os.pwrite(file, b"%20d" % number, offset)
 """
+HOLDER = """
+import os, signal, sys
+os.open(sys.argv[1], int(sys.argv[2]))
+open(sys.argv[3], "w").close()
+signal.pause()
+"""
 
 
 def numbers_in(path):
@@ -104,10 +110,11 @@ class BusyFiles(FilesCase):
             before = self.stored_count(node)
             until(lambda before=before: node.litefs("sync") and self.stored_count(node) > before)
 
-    def test_a_sync_covers_a_change_in_the_middle_of_a_store_that_has_only_grown(self):
+    def covers_a_change_in_the_middle(self, mode):
         node = self.with_files(self.node())
         (table := node.files / "table").write_bytes(b"line\n" * 1_999_999)
-        node.configure(exec=f"sh -c 'exec 3<> {table}; touch {self.top}/opened; exec sleep infinity'").start()
+        (self.top / "holder.py").write_text(HOLDER)
+        node.configure(exec=f"{sys.executable} {self.top}/holder.py {table} {mode} {self.top}/opened").start()
         until((self.top / "opened").exists)
         with open(table, "r+b", buffering=0) as file:
             for offsets in [], [9_999_995], [5_000_000, 10_000_000]:
@@ -118,6 +125,12 @@ class BusyFiles(FilesCase):
                 self.sync(self.until_ready(node))
             self.succeeds(node, "files", "restore", "table", self.top / "copy")
         self.assertTrue((self.top / "copy").read_bytes() == table.read_bytes())
+
+    def test_a_sync_covers_a_change_in_the_middle_of_a_store_that_has_only_grown(self):
+        self.covers_a_change_in_the_middle(os.O_RDWR)
+
+    def test_a_sync_covers_a_change_in_the_middle_of_a_store_that_is_open_only_for_writing(self):
+        self.covers_a_change_in_the_middle(os.O_WRONLY)
 
     def test_a_pause_ends_with_the_keeper(self):
         node, application = self.counting(max_pause="10s")

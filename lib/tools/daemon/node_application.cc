@@ -107,7 +107,8 @@ bool NodeApplication::may_overwrite(const std::string& real_path) {
       if (fs::read_symlink(at->path(), closed) != real_path) continue;
       std::ifstream info(process.directory + "/fdinfo/" + at->path().filename().string());
       for (std::string word; info >> word && word != "flags:";) continue;
-      if (int flags = 0; info >> std::oct >> flags && (flags & (O_ACCMODE | O_APPEND)) == O_RDWR) return true;
+      if (int flags = 0; info >> std::oct >> flags && (flags & O_ACCMODE) != O_RDONLY && (flags & O_APPEND) == 0)
+        return true;
     }
   }
   return false;
