@@ -40,17 +40,18 @@ bool has_sqlite_header(ByteView first_bytes) {
 
 // A checkout may be named NAME.git like a bare repository, and have files such as Cargo.lock. So only the names and
 // folders that Git itself locks count there (gitrepository-layout(5)).
-bool is_git_lock(const std::string& path) {
+bool is_git_lock(const std::string& path, const std::function<bool(const std::string&)>& exists) {
   if (!path.ends_with(".lock")) return false;
   if (path.starts_with(".git/") || path.find("/.git/") != std::string::npos) return true;
   constexpr std::string_view kBare = ".git/";
-  constexpr std::string_view kLocked[] = {"config.",  "gc.",   "index.", "packed-refs.", "shallow.",  "info/",
-                                          "objects/", "logs/", "refs/",  "reftable/",    "worktrees/"};
+  constexpr std::string_view kFiles[] = {"config.", "gc.", "index.", "packed-refs.", "shallow."};
+  constexpr std::string_view kFolders[] = {"info/", "objects/", "logs/", "refs/", "reftable/", "worktrees/"};
   for (size_t at = path.find(kBare); at != std::string::npos; at = path.find(kBare, at + 1)) {
     const std::string_view rest = std::string_view(path).substr(at + kBare.size());
-    if (rest.ends_with("HEAD.lock") ||
-        std::ranges::any_of(kLocked, [&](auto start) { return rest.starts_with(start); }))
-      return true;
+    const auto begins = [&](std::string_view start) { return rest.starts_with(start); };
+    // Git locks these files before a new repository has its HEAD.
+    if (rest.ends_with("HEAD.lock") || std::ranges::any_of(kFiles, begins)) return true;
+    if (std::ranges::any_of(kFolders, begins) && exists(path.substr(0, at + kBare.size()) + "HEAD")) return true;
   }
   return false;
 }
@@ -130,7 +131,11 @@ bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_direc
   const std::string rest = path.substr(root->key.size() + 1), first = rest.substr(0, rest.find('/'));
   if (first == kMarkerName || first == "lost+found" || path.ends_with(temporary_name_) || is_nodes_scratch(path))
     return true;
-  if (is_git_lock(rest)) return true;
+  const auto exists = [&](const std::string& name) {
+    const Result<std::optional<FileStamp>> found = stamp(root->key + "/" + name);
+    return found.ok() && found.value().has_value();
+  };
+  if (is_git_lock(rest, exists)) return true;
   const bool is_archive =
       rest.find(kArchiveName) != std::string::npos && FileName::parse(database_name_of(path)).database == kArchiveName;
   if (is_archive || root->own.excludes(rest) || is_read_only(path)) return true;

@@ -7,6 +7,7 @@
 // Thread rule: one thread.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -120,7 +121,8 @@ class FileTree {
   std::map<std::string, int64_t> journal_seen_ms_;  // by the path of the database
 };
 
-bool is_git_lock(const std::string& path);
+// `exists` is asked about paths that begin as `path` does.
+bool is_git_lock(const std::string& path, const std::function<bool(const std::string&)>& exists);
 bool has_sqlite_header(ByteView first_bytes);
 // Whether this is a regular file that has a name and such a header. It follows links.
 bool is_sqlite_database(const std::string& path);

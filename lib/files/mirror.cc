@@ -35,15 +35,16 @@ Status Mirror::take(Archive& archive, std::set<std::string>& paths, int64_t own_
 }
 
 void Mirror::remove_git_locks() {
+  const auto exists = [this](const std::string& path) { return parts_.known.contains(path); };
   for (const auto& [path, known] : parts_.known) {
-    if (!known.stamp.is_directory() || !is_git_lock(path + "/HEAD.lock")) continue;
+    if (!known.stamp.is_directory() || !is_git_lock(path + "/HEAD.lock", exists)) continue;
     // A checkout may be named so too.
-    if (!parts_.known.contains(path.substr(0, (path + "/").rfind(".git/")) + ".git/HEAD")) continue;
+    if (!exists(path.substr(0, (path + "/").rfind(".git/")) + ".git/HEAD")) continue;
     const auto remove_all = [&, &directory = path]() -> Status {
       const Place place = TRY(parts_.tree.place(directory));
       const std::string start = directory + "/";
       for (const std::string& name : TRY(place.list())) {
-        if (is_git_lock(start + name)) unlinkat(TRY(place.child(name)).directory(), name.c_str(), 0);
+        if (is_git_lock(start + name, exists)) unlinkat(TRY(place.child(name)).directory(), name.c_str(), 0);
       }
       return {};
     };

@@ -148,11 +148,11 @@ class Operations(FilesCase):
 
     def test_only_gits_own_lock_files_are_left_out(self):
         primary, _ = self.nodes()
-        run("mkdir -p x.git/.git x.git/web r.git/refs; cd x.git; touch Cargo.lock web/yarn.lock .git/index.lock;"
-            "cd ../r.git; touch HEAD.lock packed-refs.lock refs/main.lock", primary.files)
+        run("mkdir -p x.git/.git x.git/info r.git/refs; cd x.git; touch Cargo.lock info/yarn.lock .git/index.lock;"
+            "cd ../r.git; touch HEAD.lock HEAD packed-refs.lock refs/main.lock", primary.files)
         self.sync(primary)
         self.assertEqual([path for path in self.stored(primary) if path.endswith(".lock")],
-                         ["x.git/Cargo.lock", "x.git/web/yarn.lock"])
+                         ["x.git/Cargo.lock", "x.git/info/yarn.lock"])
 
     def test_a_small_write_to_a_large_file_stores_little(self):
         nodes = primary, replica = self.nodes()
