@@ -146,6 +146,16 @@ class Operations(FilesCase):
             until(lambda: file.write(b"order\n") and files_of(node)["open"])
             self.assertIn(f'files.exclude: ["{file.name}"]', files_of(node)["warning"])
 
+    def test_a_backup_sync_that_fails_for_a_file_has_uploaded_the_databases(self):
+        node = self.until_ready(self.with_files(self.backed_up_node(interval="1h"), max_size="1MB").start())
+        node.sql("app.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        (node.files / "large").write_bytes(os.urandom(2_000_000))
+        node.sql("app.db", insert(2))
+        self.assertIn("large is not stored", node.litefs("backup", "sync").stderr)
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2])
+        (node.files / "large").unlink()
+
     def test_only_gits_own_lock_files_are_left_out(self):
         primary, _ = self.nodes()
         run("mkdir -p x.git/.git x.git/info r.git/refs; cd x.git; touch Cargo.lock info/yarn.lock .git/index.lock;"

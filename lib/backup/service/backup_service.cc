@@ -126,9 +126,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       suspects_.add(*object);
       queue_.ask_audit();
     }
+    Status stored;
     if (FilesControl* const keeper = wait.name.empty() && !node->is_stopping() ? node->environment().keeper : nullptr) {
       const auto is_cancelled = [&] { return wait.is_cancelled && wait.is_cancelled(); };
-      TRY(keeper->wait_stored({.timeout_ms = wait.timeout_ms, .is_cancelled = is_cancelled}));
+      stored = keeper->wait_stored({.timeout_ms = wait.timeout_ms, .is_cancelled = is_cancelled});
     }
     const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
@@ -146,7 +147,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
         const BackupProgress::Positions positions = TRY(positions_now(*node, wait));
         TRY(wait_restorable(positions, wait, until, is_primary));
       }
-      if (followed.ok()) return {};
+      // A file that cannot be stored does not keep the databases from the backup.
+      if (followed.ok()) return stored;
       TRY(is_primary());
       if (wait.is_cancelled && wait.is_cancelled()) return Error(ErrorCode::kCancelled, kSyncCancelled);
       if (env_.runtime.now() < until) continue;
