@@ -4,14 +4,16 @@ import contextlib
 import fcntl
 import os
 import shutil
+import signal
 import sqlite3
 import struct
 import subprocess
+import threading
 from pathlib import Path
 from unittest import mock
 
 from support.case import main
-from support.files import ARCHIVE, FilesCase
+from support.files import ARCHIVE, FilesCase, keeper_of, lost_files
 from support.node import CREATE, LIMIT_S, WAL, insert, new_port, until
 from support.sandbox import command
 
@@ -120,6 +122,21 @@ class Overlap(DeployCase):
         self.assertEqual(self.command("restore", "-from", self.url, "-all", restored).returncode, 0)
         texts = {path.read_text() for name in ("older", "newer") for path in restored.rglob(name)}
         self.assertEqual(texts, {"older of old", "older of new", "newer of old", "newer of new"})
+
+
+class Promotion(DeployCase):
+    def test_a_file_that_is_written_right_after_a_promotion_stays(self):
+        primary, replica = nodes = self.nodes()
+        self.put(nodes, "old", b"1")
+        self.until_alike(primary, replica)
+        primary.kill()
+        os.kill(keeper := keeper_of(replica), signal.SIGSTOP)
+        promotion = replica.spawn([replica.program, "promote", "--force", "-data", replica.data])
+        threading.Timer(2, os.kill, [keeper, signal.SIGCONT]).start()  # a keeper that is slow, and not stuck
+        self.assertEqual(promotion.wait(), 0)
+        (replica.files / "new").write_text("2")
+        until(lambda: lost_files(replica) or "new" in self.stored(replica))
+        self.assertEqual(lost_files(replica), {})
 
 
 class Databases(DeployCase):

@@ -95,10 +95,13 @@ Status PrimaryActivation::take_writes() {
   // The tick goes on with it.
   const bool is_aligned = machine_.jobs.align_for(RoleJobs::kAlignMs).ok();
   if (!is_aligned && machine_.state.role() == NodeRole::kCatchingUp && parts_.elects()) TRY(wait_shown());
-  // A static primary has nobody to give way to. Its application waits instead (standby_server.h).
-  if (parts_.env.keeper && machine_.state.role() == NodeRole::kCatchingUp && parts_.elects())
-    TRY(parts_.env.keeper->wait_placed(
-        {.timeout_ms = kKeeperStuckMs, .is_cancelled = [this] { return term_->is_over(); }}));
+  // Until the keeper leads, it puts aside what is written in the directories.
+  if (parts_.env.keeper && machine_.state.role() == NodeRole::kCatchingUp) {
+    Status placed = parts_.env.keeper->wait_placed(
+        {.timeout_ms = kKeeperStuckMs, .is_cancelled = [this] { return term_->is_over(); }});
+    // A static primary has nobody to give way to. Its application waits instead (standby_server.h).
+    if (!placed.ok() && parts_.elects()) return placed;
+  }
   return term_->run(calls_.announce) ? Status() : term_is_over();
 }
 
