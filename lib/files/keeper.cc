@@ -218,6 +218,8 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
   if (!has_led_last) TRY(set_has_led(false));
   const bool counts = !was_replaced && (has_led_last || (settings_.keeps_own_changes && (is_exact || is_behind)));
   const std::set<std::string> changed = base ? TRY(archive.changed_since(base->number)) : std::set<std::string>(), none;
+  // A container's image, its entrypoint or a deploy may bring files. What no peer has confirmed can be overruled.
+  const bool are_welcome = !was_replaced && (settings_.keeps_own_changes || (has_led_last && settings_.may_refuse));
   const std::unique_ptr<FileSystem> files = posix_file_system();
   for (const FileTree::Root& root : tree_.roots()) {
     if (!root.opened.valid()) TRY(files->make_directories(root.path));
@@ -239,8 +241,6 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
     const bool is_marked = TRY(note_.is_marked(root)) && (base || !is_refetched);
     if (!is_marked) {
       compared_.unmarked.insert(root.key);
-      // A container's image or entrypoint may bring files.
-      const bool are_welcome = settings_.keeps_own_changes && !was_replaced;
       if (are_welcome && ever_changed.empty()) ever_changed = TRY(archive.changed_since(0));
       terms = {.changed = are_welcome ? &ever_changed : nullptr, .new_files_count = are_welcome};
     }
@@ -248,8 +248,7 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
     if (compared_.unarchived.contains(root.key) && !leads() && !do_changes_count()) continue;
     if (compared_.unarchived.contains(root.key) || settings_.takes_directories) terms = {&none, 0, true};
     terms.is_made_anew = settings_.takes_directories && is_at_or_below(settings_.databases.data_dir, root.path);
-    if (!is_marked && settings_.keeps_own_changes && !was_replaced && !settings_.takes_directories)
-      terms.brought = &brought_;
+    if (!is_marked && are_welcome && !settings_.takes_directories) terms.brought = &brought_;
     const uint64_t removed = TRY(compare_with_archive(parts_, archive, root.key, terms, to_place_));
     if (removed >= kMassRemovalMin && terms.done_until_ns != 0)
       compared_.mass_removal = mass_removal_text(root, removed, terms.done_until_ns / 1'000'000 - 1);

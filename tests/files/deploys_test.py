@@ -62,6 +62,18 @@ class BroughtFiles(DeployCase):
         self.assertEqual(self.sees(new, "-on-conflict", "file"), "new")
         self.assertEqual(self.sees(self.directory("third")), "new")
 
+    def test_a_lone_static_node_refuses_a_replaced_directory_that_differs(self):
+        node = self.with_files(self.node(http={"addr": "none"}, exec="true"))
+        del node.config["lease"]["advertise-url"]
+        (node.files / "settings").write_text("old")
+        self.assertEqual(node.start(wait=False).end(), 0)
+        shutil.rmtree(node.files), node.files.mkdir()
+        (node.files / "settings").write_text("new")
+        self.assertEqual((node.start(wait=False).end(), node.logged("settings differs") > 0), (1, True))
+        self.assertEqual(node.configure(data={"on-conflict": "file"}).start(wait=False).end(), 0)
+        self.succeeds(node, "files", "restore", "settings", self.top / "copy")
+        self.assertEqual((self.top / "copy").read_text(), "new")
+
     def test_a_generated_secret_gives_way_on_request_and_is_kept(self):
         self.sees(self.directory("first", settings="secret"))
         new = self.directory("second", settings="generated")
