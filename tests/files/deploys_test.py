@@ -360,6 +360,13 @@ class OwnBackups(DeployCase):
         self.sees(directory)
         self.assertEqual([(directory / ARCHIVE).exists(), (volume / "state").exists()], [True, False])
 
+    def test_a_start_warns_of_the_nodes_files_in_an_empty_directory_and_in_another_users(self):
+        directory = self.directory("app")
+        self.assertRegex(self.job(directory, "touch upload").stderr, "an entrypoint that tests.*set data.dir")
+        self.assertNotIn("to_mend", self.job(directory, ":").stderr)
+        os.chown(directory, 1234, 1234)
+        self.assertRegex(self.job(directory, ":").stderr, "its own backups must skip.*set user: 1234")
+
     def test_an_archive_that_has_begun_in_the_directory_stays_there(self):
         directory = self.directory("app", settings="1")
         for state in directory / "state", self.top / "state":

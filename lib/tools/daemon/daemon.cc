@@ -1,5 +1,7 @@
 #include "tools/daemon/daemon.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <list>
 #include <set>
@@ -50,11 +52,30 @@ bool is_serving_elsewhere(const std::string& data_dir) {
 
 // Some entrypoints seed a volume only if they find it empty.
 bool has_only_nodes_files(const Options& options) {
-  if (!is_data_dir_among_databases(options)) return false;
   const Result<std::vector<std::string>> names = posix_file_system()->list(options.program.serve.dir);
   return names.ok() && std::ranges::all_of(names.value(), [&](const std::string& name) {
            return name.starts_with(".litefs") || options.data_dir.ends_with("/" + name);
          });
+}
+
+// Before the application starts, as its entrypoint and its own backups meet the node's files.
+void warn_of_nodes_files(const Log& log, const Options& options) {
+  if (!is_data_dir_among_databases(options)) return;
+  const std::string& directory = options.program.serve.dir;
+  const std::string mend = "set data.dir (-data) to a lasting directory outside of " + directory;
+  if (!options.exec.empty() && has_only_nodes_files(options)) {
+    const char* const text =
+        "the directory is empty but for the node's files; an entrypoint that tests for that must skip them";
+    // An entrypoint seeds a whole volume more often than a database's folder.
+    (options.program.files.is_on() ? log.warning(text) : log.info(text))
+        .kv("data.dir", options.data_dir)
+        .kv("to_mend", mend);
+  }
+  const Result<FileInfo> top = posix_file_system()->info(directory + "/.");
+  if (geteuid() != 0 || !top.ok() || top.value().uid == 0) return;
+  log.warning("the directory's owner cannot read root's files in data.dir, so its own backups must skip them")
+      .kv("data.dir", options.data_dir)
+      .kv("to_mend", "set user: " + std::to_string(top.value().uid) + ", or " + mend);
 }
 
 // Wakes the main thread at intervals.
@@ -243,11 +264,7 @@ class Daemon {
       if (waits && !options_.exec.empty() && !node.catalog().wait_readable(kReadableMax))
         log_.warning("starting the application before every database can be read");
       if (FrontEnd* front_end = node.front_end()) front_end->before_exec();
-      if (!options_.exec.empty() && has_only_nodes_files(node.options())) {
-        log_.info("the directory is empty but for the node's files; an entrypoint that tests for that must skip them")
-            .kv("directory", node.options().program.serve.dir)
-            .kv("data.dir", node.options().data_dir);
-      }
+      warn_of_nodes_files(log_, node.options());
       supervision.candidate = node.options().candidate || node.is_primary();
     }
     if (config_.is_once()) return 0;
