@@ -265,6 +265,13 @@ class Coverage(MovingCase):
         expected = [str(self.top / "open"), str(self.top / "uploads")]
         until(lambda: node.status()["uncovered"]["directories"] == expected)
 
+    def test_the_log_names_a_cache_outside_that_has_lasting_files(self):
+        (cache := self.top / "site/cache").mkdir(parents=True)
+        (cache / "old").write_text("1")
+        os.utime(cache / "old", (1000, 1000))
+        node = self.node(exec=f"sh -c 'exec 7> {cache}/new; exec sleep infinity'").use("serve")
+        self.with_files(node).start().until_logged(f"directory={cache} ")
+
     def test_files_outside_that_the_library_does_not_see(self):
         root, layers = self.top / "root", self.top / "layers"
         root.mkdir()

@@ -165,6 +165,11 @@ bool CoverageWatch::lacks_any_database(Runtime::TimePoint now) {
 
 void CoverageWatch::find_directories(Uncovered& uncovered) {
   uncovered.directories = outside_.look(env_.clock.wall_ms());
+  if (!outside_.doubtful().empty() && !std::exchange(has_told_of_doubtful_, true)) {
+    env_.log.warning("the application keeps files for over an hour in a directory that is not replicated")
+        .kv("directory", outside_.doubtful())
+        .kv("to_mend", "add it to files.dir, or to application.local-files if the files may be lost");
+  }
   if (uncovered.directories.empty()) return;
   std::vector<std::string> all;
   for (const FilesOptions::Directory& directory : node_.options().program.files.directories)

@@ -62,6 +62,7 @@ class CoverageWatch final : private NodeWatcher {
   std::optional<Runtime::TimePoint> writes_since_;  // without a database
   bool has_database_ = false;
   bool has_told_of_none_ = false;
+  bool has_told_of_doubtful_ = false;
   Mutex mutex_;  // a leaf
   CondVar stopped_;
   std::set<std::string> journaled_ GUARDED_BY(mutex_);  // the databases whose journal or WAL was opened

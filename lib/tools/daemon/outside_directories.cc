@@ -24,6 +24,7 @@ constexpr int64_t kKeptAfterMs = 3000;
 constexpr int64_t kNoticedWithinMs = 15'000;
 constexpr int64_t kSeparateWritesMs = 3000;
 constexpr int kListedNamesMax = 2000;
+constexpr int64_t kLastingAfterMs = 3'600'000;
 
 bool is_one_of(const std::string& name, std::initializer_list<std::string_view> names) {
   return std::ranges::find(names, name) != names.end();
@@ -51,6 +52,31 @@ bool is_passing_file(const fs::path& path) {
   return is_one_of(path.extension(), {".log", ".pid", ".lock"}) || name.ends_with("_log") ||
          name.find(".log.") != std::string::npos || name.ends_with("_history") ||
          FileName::parse(name).kind != FileKind::kDatabase;
+}
+
+// The directory at or above this one that is called `temp` or `cache`. Empty: there is none, or its place says more.
+std::string doubtful_top_of(const fs::path& directory) {
+  fs::path top;
+  for (const fs::path& name : directory) {
+    if (is_one_of(name, {"temp", "cache"})) return top == "/var" || is_for_passing_files(top) ? "" : top / name;
+    top /= name;
+  }
+  return "";
+}
+
+bool has_lasting_file(const std::string& directory, int64_t now_ms) {
+  constexpr int kLookedAtMax = 50;
+  std::error_code error;
+  int count = 0;
+  for (fs::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
+    if (++count > kLookedAtMax) break;
+    const Result<std::optional<FileStamp>> found = stamp_at(AT_FDCWD, at->path().c_str(), directory);
+    const FileStamp stamp = found.ok() ? found.value().value_or(FileStamp()) : FileStamp();
+    if (stamp.kind() == FileEntry::Kind::kFile && stamp.size_bytes != 0 && !is_passing_file(at->path()) &&
+        now_ms - stamp.mtime_ns / 1'000'000 > kLastingAfterMs)
+      return true;
+  }
+  return false;
 }
 
 // Applications spread their files over folders that are named by dates, numbers or the digits of a hash, and keep
@@ -131,7 +157,7 @@ void OutsideDirectories::add_found(const std::string& directory) {
 }
 
 std::vector<std::string> OutsideDirectories::look(int64_t now_ms) {
-  std::set<std::string> noted;
+  std::set<std::string> noted, passed_over;
   {
     MutexLock lock(mutex_);
     noted.swap(noted_);
@@ -143,6 +169,10 @@ std::vector<std::string> OutsideDirectories::look(int64_t now_ms) {
     const std::string directory = fs::canonical(directory_of(path), error);
     if (!error && suspects_.size() < kNotedWritesMax && !is_irrelevant(directory))
       suspects_.emplace(directory, Suspect{fs::path(path).filename(), now_ms});
+    if (!error && doubtful_.empty() && !doubtful_top_of(directory).empty()) passed_over.insert(directory);
+  }
+  for (const std::string& directory : passed_over) {
+    if (!is_covered(directory) && has_lasting_file(directory, now_ms)) doubtful_ = doubtful_top_of(directory);
   }
   for (auto at = suspects_.begin(); at != suspects_.end();) {
     const auto& [directory, suspect] = *at;

@@ -30,6 +30,9 @@ class OutsideDirectories {
   bool is_irrelevant(const std::string& directory) const;
   // All that have been found and still exist, without their subdirectories. `now_ms` is the time since 1970.
   std::vector<std::string> look(int64_t now_ms);
+  // A directory that is passed over for its name, `temp` or `cache`, although it has a file of over an hour. Empty:
+  // look() has found none.
+  const std::string& doubtful() const { return doubtful_; }
 
  private:
   struct Suspect {
@@ -46,6 +49,7 @@ class OutsideDirectories {
   std::multimap<std::string, Suspect> suspects_;  // by their directory
   std::map<std::string, NewFile> scanned_;        // the first file of each directory
   std::set<std::string> found_;
+  std::string doubtful_;
   Mutex mutex_;  // a leaf
   std::set<std::string> noted_ GUARDED_BY(mutex_);
 };
