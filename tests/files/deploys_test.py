@@ -303,7 +303,7 @@ class OwnBackups(DeployCase):
     def test_a_node_that_has_lost_its_archive_does_not_lead_while_the_store_is_away(self):
         self.use_s3()
         node = self.service(directory := self.directory("app", settings="1"))
-        self.assertEqual(subprocess.run(["sqlite3", directory / "app.db", WAL, CREATE]).returncode, 0)
+        command("sqlite3", "-cmd", ".timeout 60000", directory / "app.db", WAL, CREATE)
         until(lambda: self.ask(node, "backup", "sync").returncode == 0)
         node.kill()
         shutil.rmtree(self.place_of(directory))
