@@ -340,7 +340,7 @@ Outcome export_to(Call& c) {
 
 // There is a result only if there was a database.
 Outcome remove(Call& c) {
-  const int result = litefs_delete_confirmed(c.node, TRY(c.in.required("name")), 0, &c.control);
+  const int result = litefs_delete_confirmed(c.node, TRY(c.in.required("name")), c.in.flag("force"), &c.control);
   if (result == LITEFS_OK) c.out.add(record_of("deleted"));
   return result == LITEFS_NOT_FOUND ? LITEFS_OK : result;
 }

@@ -8,7 +8,6 @@
 // Thread rule: any thread.
 #include <dlfcn.h>
 
-#include <algorithm>
 #include <atomic>
 #include <cstdio>
 #include <cstdlib>
@@ -182,9 +181,7 @@ Status open_node(Extension& self, const NodeConfig& config) REQUIRES(self.mutex)
     values[i] = keys[i].second.text();
     settings[i] = {keys[i].first.c_str(), keys[i].second.is_null() ? nullptr : values[i].c_str()};
   }
-  // A node that is set up in code, and has no lease to share, opens no port unasked.
-  if (config.path.empty() && std::ranges::none_of(keys, [](const auto& key) { return key.first.starts_with("lease"); }))
-    options.default_listen = "none";
+  if (config.path.empty()) options.default_listen = "none";
   options.settings = settings.data();
   options.setting_count = static_cast<unsigned>(settings.size());
   TRY(check_after_fork(config, options));

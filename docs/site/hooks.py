@@ -38,14 +38,14 @@ def with_site_links(text: str, path: Path) -> str:
 
 
 def reference_of(header: str) -> str:
-    """Each comment that begins a line becomes a section, with the declarations up to the next blank line outside braces."""
+    """Each comment that begins a line becomes a section, with the declarations that follow it."""
     page = ""
     for comment, code in re.findall(r"(?ms)^/\*\*(.*?)\*/\n(.*?)(?=^/\*\*|^#endif|^inline |\Z)", header):
         text = re.sub(r"(?m)^ \* ?", "", comment).strip()
         text = re.sub(r"(?m)^@file .*|@brief |@[{}]", "", text)
         text = re.sub(r"(?m)^(?:@param(?:\[\w+\])? (\w+) +)", r"\n`\1`: ", text)
         text = re.sub(r"(?m)^(Errors:|Threads:)", r"\n\1", text).replace("@return", "\nReturns").replace("@name", "##")
-        code = "" if "@file" in comment else re.sub(r"(?ms)^ private:.*?(?=^};)", "", code).replace("LITEFS_API ", "").strip()
+        code = "" if "@file" in comment else re.sub(r"(?ms)^ private:.*?(?=^};)|LITEFS_API ", "", code).strip()
         name = re.search(r"(?:class(?: \[\[\w+\]\])?|struct|using) (\w+) [{=:]|(\w+)\)?\(", code)
         page += f"### {name[1] or name[2]}\n\n" if name else ""
         page += text.replace("<", "&lt;") + "\n\n" + (f"```\n{code}\n```\n\n" if code else "")

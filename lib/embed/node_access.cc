@@ -410,8 +410,8 @@ Result<CommitMark> NodeAccess::mark_commit(const std::string& name) {
   });
 }
 
-Status NodeAccess::confirm_commit(const std::string& name, const Result<CommitMark>& mark) {
-  const int64_t timeout_ms = options_.durability.wanted_of(name).timeout_ms;
+Status NodeAccess::confirm_commit(const std::string& name, const Result<CommitMark>& mark, int64_t wait_min_ms) {
+  const int64_t timeout_ms = std::max(options_.durability.wanted_of(name).timeout_ms, wait_min_ms);
   const auto confirm = [&](const NodeOwner& owner) -> Status {
     const CommitMark& before = mark.value();
     // The next owner cannot tell whether another node has led in between, and dropped the commit.

@@ -79,8 +79,8 @@ class NodeAccess final : private NodeListener {
   // Whether a commit is to wait for confirm_commit(), unless its connection has a durability of its own.
   bool confirms_commits(const std::string& name) const;
   Result<CommitMark> mark_commit(const std::string& name);
-  // kOutcomeUnknown, whatever the reason is.
-  Status confirm_commit(const std::string& name, const Result<CommitMark>& mark);
+  // kOutcomeUnknown, whatever the reason is. It waits for durability.timeout, or for `wait_min_ms` if that is longer.
+  Status confirm_commit(const std::string& name, const Result<CommitMark>& mark, int64_t wait_min_ms = 0);
   // Waits until the connected replicas have what is committed. An error: they have not, or they have left before
   // they had it.
   Status wait_for_replicas(std::chrono::steady_clock::time_point until);

@@ -2,12 +2,16 @@
 
 #include <thread>
 
+#include "embed/cancellation.h"
 #include "import/vfs_destination.h"
 #include "node/database_catalog.h"
 #include "node/node.h"
 
 namespace litefs {
 namespace {
+
+// A whole database takes longer than a commit to reach the replicas or the backup.
+constexpr int64_t kImportConfirmMs = 600'000;
 
 Status check_cancelled(const ImportJob& job) {
   return job.is_cancelled() ? Status(Error(ErrorCode::kCancelled, "interrupted")) : Status();
@@ -36,7 +40,8 @@ Status import_through_vfs(NodeAccess& access, Node& node, const ImportJob& job) 
   if (!warning.empty()) access.log().warning("an import is checked only in part").kv("detail", warning);
   const Result<CommitMark> mark = access.mark_commit(job.name);
   TRY(import_into(target, *source, options));
-  return access.confirms_commits(job.name) ? access.confirm_commit(job.name, mark) : Status();
+  const CancelScope until_cancelled([&] { return job.is_cancelled(); });
+  return access.confirms_commits(job.name) ? access.confirm_commit(job.name, mark, kImportConfirmMs) : Status();
 }
 
 }  // namespace

@@ -454,7 +454,8 @@ std::string Node::unshared_database() {
   for (const std::shared_ptr<Database>& database : store_->all()) {
     const DatabaseInfo info = database->info();
     const bool is_from_others = info.commits == 0 && tracker.has_followed();
-    if (info.size_pages != 0 && !is_from_others && !followers_->was_received(info.name, info.position.txid))
+    const bool is_long_deleted = info.commits == 0 && info.size_pages == 0;
+    if (!is_from_others && !is_long_deleted && !followers_->was_received(info.name, info.position.txid))
       return info.name;
   }
   return "";

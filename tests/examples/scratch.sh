@@ -23,6 +23,7 @@ guestbook_replicates() {
 }
 
 # orders_run PROGRAM: examples/cpp/orders.cc passes its test, with one kill.
+# shellcheck disable=SC2154  # the calling test sets $source
 orders_run() {
   quietly env LITEFS_ORDERS="$(realpath "$1")" LITEFS_KILLS=1 PYTHONPATH="$source/tests" \
     python3 -B "$source/tests/examples/orders_test.py" -k no_confirmed_order

@@ -134,8 +134,7 @@ TEST_CASE("values keep their types in rows, subscriptions and differences") {
                                   "",
                                   std::string("a\0\"\n\xc3\xa4", 6),
                                   "\xff",
-                                  "\xef\xbf\xbd"
-                                  "41",
+                                  "\uFFFD41",
                                   Blob{},
                                   Blob{std::byte{0}, std::byte{255}}};
   Inbox<Transaction> inbox;
@@ -313,10 +312,28 @@ TEST_CASE("what a callback has captured is gone after a cancel or a close") {
   CHECK(code_of([&] { lone.node.close(); }) != Errc::busy);
 }
 
+TEST_CASE("a callback that has cancelled its own task is still waited for") {
+  const Lone lone;
+  std::promise<void> is_assigned;
+  const std::future<void> assigned = is_assigned.get_future();
+  std::atomic<int> stage{0};
+  Task task = lone.node.on_role([&](const auto&...) {
+    assigned.wait();
+    task.cancel();
+    stage = 1;
+    std::this_thread::sleep_for(20ms);
+    stage = 2;
+  });
+  is_assigned.set_value();
+  until([&] { return stage != 0; });
+  task.cancel();
+  CHECK(stage == 2);
+}
+
 TEST_CASE("tasks take no signals, and a child of fork() may destroy them") {
   const Lone lone;
   Inbox<int> is_blocked;
-  const auto tell = [&](auto...) {
+  const auto tell = [&](const auto&...) {
     sigset_t mask;
     pthread_sigmask(SIG_BLOCK, nullptr, &mask);
     is_blocked.put(sigismember(&mask, SIGTERM));
@@ -360,7 +377,7 @@ TEST_CASE("a node opens no port unasked") {
 }
 
 TEST_CASE("a close fails if the replica has left without the last commit, and only then") {
-  for (const bool writes_alone : {false, true}) {
+  for (const std::string_view alone : {"rests", "adds", "removes"}) {
     const Lone lone([](Options& options) { options.listen = "127.0.0.1:0", options.secret = kSecret; });
     const Node replica(
         {.dir = lone.top / "replica", .secret = kSecret, .cluster = ReplicaOf{lone.node.address()}, .log = nullptr});
@@ -369,8 +386,9 @@ TEST_CASE("a close fails if the replica has left without the last commit, and on
     CHECK_THROWS_WITH(lone.node.hand_off(), doctest::Contains("has no port"));
     replica.close();
     until([&] { return lone.app.connect().execute("SELECT * FROM litefs_replicas").empty(); });
-    if (writes_alone) lone.add("b");
-    CHECK(code_of([&] { lone.node.close(); }) == (writes_alone ? Errc::unavailable : std::error_code()));
+    if (alone == "adds") lone.add("b");
+    if (alone == "removes") lone.app.remove();
+    CHECK(code_of([&] { lone.node.close(); }) == (alone == "rests" ? std::error_code() : Errc::unavailable));
   }
 }
 
@@ -400,12 +418,12 @@ TEST_CASE("a close says what keeps it from succeeding") {
   const Lone lone([](Options& options) { options.settings = {{"backup.stop-timeout", "100ms"}}; });
   {
     const Connection db = lone.app.connect();
-    const Task ended = lone.node.on_role([](auto...) {});
+    const Task ended = lone.node.on_role([](const auto&...) {});
     CHECK(code_of([&] { lone.node.close(); }) == Errc::busy);
     CHECK(ended.failure() != nullptr);
   }
   Inbox<std::error_code> inside;
-  const Task closer = lone.node.on_role([&](Role, auto) { inside.put(code_of([&] { lone.node.close(); })); });
+  const Task closer = lone.node.on_role([&](const auto&...) { inside.put(code_of([&] { lone.node.close(); })); });
   CHECK(inside.take() == Errc::busy);
 
   Inbox<Problem> problems;
@@ -436,7 +454,7 @@ TEST_CASE("callbacks and calls may race a close") {
     });
     const Task rows = lone.app.subscribe({}, use, kLong);
     const Task roles = lone.node.on_role(use);
-    const Task stuck = lone.node.on_role([&](auto...) { lone.app.wait_for({1U << 30U}, kLong); });
+    const Task stuck = lone.node.on_role([&](const auto&...) { lone.app.wait_for({1U << 30U}, kLong); });
     auto waits = std::async([&] {
       return code_of([&] {
         for (;;) const Task wait = lone.app.async_wait_for(lone.app.position(), use, kLong);
@@ -481,7 +499,7 @@ TEST_CASE("a cluster in one process fails over, and work and subscriptions follo
   std::size_t former = 0;
   until([&] {
     former = cluster.index_of(Role::primary, kLong);
-    if (former == follower) code_of([&] { replica.hand_off(); });
+    if (former == follower) CHECK(code_of([&] { replica.hand_off(); }) != Errc::invalid);
     return former != follower;
   });
   cluster.stop(former);

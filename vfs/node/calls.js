@@ -186,7 +186,7 @@ function operationsOf(begin, checkedTimeout) {
     restoreTo: (name, file, options) => one('restore_to', options, { name, file, at: options?.at }),
     importFrom: (name, file, wait) => one('import_from', wait, { name, file }),
     exportTo: (name, file, wait) => one('export_to', wait, { name, file }),
-    remove: async (name) => (await all('delete', {}, { name })).length > 0,
+    remove: async (name, { force } = {}) => (await all('delete', {}, { name, force })).length > 0,
     undelete: (name, wait) => one('undelete', wait, { name }),
     keptCopies: (wait) => all('kept_copies', wait),
     exportKept: (id, file, wait) => one('export_kept', wait, { id, file }),

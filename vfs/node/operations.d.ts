@@ -311,7 +311,7 @@ export function importFrom(name: string, file: string, wait?: Wait): Promise<Pos
 export function exportTo(name: string, file: string, wait?: Wait): Promise<Position>;
 
 /** Deletes a database on all nodes. No connection may have it open. False if there is none. */
-export function remove(name: string): Promise<boolean>;
+export function remove(name: string, options?: { /** Even if its last state cannot be kept. */ force?: boolean }): Promise<boolean>;
 
 /** Brings a deleted database back. */
 export function undelete(name: string, wait?: Wait): Promise<Position>;

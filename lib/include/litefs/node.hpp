@@ -125,8 +125,9 @@ class Database {
   Position import_from(const std::filesystem::path& file, const Wait& wait = {}) const;
   /** Writes the present state to a new SQLite file. Writers go on meanwhile. */
   Position export_to(const std::filesystem::path& file, const Wait& wait = {}) const;
-  /** Deletes the database on all nodes. No connection may have it open. False: there is none. */
-  bool remove(const Wait& wait = {}) const;
+  /** Deletes the database on all nodes. No connection may have it open. False: there is none.
+   * Errc::no_space: its last state cannot be kept for undelete(); `force` deletes it all the same. */
+  bool remove(bool force = false, const Wait& wait = {}) const;
   /** Brings a removed database back. */
   Position undelete(const Wait& wait = {}) const;
 

@@ -134,8 +134,8 @@ inline std::ostream& operator<<(std::ostream& out, const Position& position) { r
 
 inline Position Position::parse(std::string_view text) {
   const auto read = [&](std::size_t at, std::uint64_t& number) {
-    const std::string_view digits = text.substr(at, 16);
-    return std::from_chars(digits.data(), digits.data() + 16, number, 16).ptr == digits.data() + 16;
+    const char* const digits = &text[at];
+    return std::from_chars(digits, digits + 16, number, 16).ptr == digits + 16;
   };
   Position position;
   if (text.size() == 33 && text[16] == '/' && read(0, position.txid) && read(17, position.checksum)) return position;

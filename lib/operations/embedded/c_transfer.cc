@@ -77,8 +77,13 @@ int litefs_export(litefs_node* node, const litefs_export_request* request, litef
 
 int litefs_delete_confirmed(litefs_node* node, const char* database, int force, const litefs_control* control) {
   return run_c_operation(node, control, [&](LibraryContext& operation) -> Status {
-    TRY(delete_confirmed(operation.files(), TRY(required_database(database)), force != 0, operation));
-    return {};
+    const std::string name = TRY(required_database(database));
+    const Result<std::string> done = delete_confirmed(operation.files(), name, force != 0, operation);
+    if (done.ok()) return {};
+    // The socket of a process that has just ended is not found either.
+    const bool has_file = TRY(operation.files().exists(operation.access().root() + "/" + name));
+    if (done.error().code() != ErrorCode::kNotFound || !has_file) return done.error();
+    return Error(ErrorCode::kUnavailable, done.error().message());
   });
 }
 

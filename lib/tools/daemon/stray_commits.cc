@@ -116,7 +116,7 @@ void StrayCommits::forget(ChangedFile change) {
 // A database that is in use stays where it is, because the primary's copy would displace its later commits.
 Status StrayCommits::send_new_database(const std::string& name, const FileInfo& file) {
   const std::string path = database_path(options_.data_dir, name);
-  const Error in_use(ErrorCode::kBusy, "it is in use");
+  Error in_use(ErrorCode::kBusy, "it is in use");
   const auto check_unchanged = [&]() -> Status {
     const bool has_changed = TRY(env_.files.info(path)).ctime_ns != file.ctime_ns;
     return has_changed || TRY(has_journal_or_wal(env_.files, path)) ? in_use : Status();

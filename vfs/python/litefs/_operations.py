@@ -52,15 +52,18 @@ def wait_until_ready(*, timeout: float | None = None) -> None:
     call("wait_until_ready", timeout)
 
 
-def wait(name: Path, position: str | int, timeout: float = 5.0) -> bool:
+def wait(name: Path, position: str | bytes | float, timeout: float = 5.0) -> bool:
     """Waits until a database has reached a position or a TXID. False if `timeout` seconds pass first."""
     milliseconds(timeout)  # a wrong one is an error even if there is no wait
     # Mostly the position is there already, and that needs no thread. An error may pass until the deadline.
     with contextlib.suppress(sqlite3.OperationalError):
         if ask_node("litefs_wait", position, 0, checked_name(name)):
             return True
+    if isinstance(position, float):
+        position = int(position)
+    text = position.decode() if isinstance(position, (bytes, bytearray)) else str(position)
     try:
-        call("wait", timeout, name=checked_name(name), position=str(position))
+        call("wait", timeout, name=checked_name(name), position=text)
     except Error as error:
         if error.code != "timed_out":
             raise
@@ -166,9 +169,12 @@ def export_to(name: Path, file: Path, *, timeout: float | None = None) -> str:
     return cast(str, call("export_to", timeout, name=checked_name(name), file=file)[0])
 
 
-def delete(name: Path) -> bool:
-    """Deletes a database on all nodes. No connection may have it open. False if there is none."""
-    return bool(call("delete", None, name=checked_name(name)))
+def delete(name: Path, *, force: bool = False) -> bool:
+    """Deletes a database on all nodes. No connection may have it open. False if there is none.
+
+    With `force` it is deleted even if its last state cannot be kept for undelete().
+    """
+    return bool(call("delete", None, name=checked_name(name), force=force))
 
 
 def undelete(name: Path, *, timeout: float | None = None) -> str:

@@ -5,7 +5,9 @@
 #include <climits>
 #include <litefs/detail/opened_node.hpp>
 
-namespace litefs::inline v1::detail {
+namespace litefs {
+inline namespace v1 {
+namespace detail {
 
 using Statement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
 
@@ -140,9 +142,7 @@ inline std::string percent_encoded(std::string_view text) {
   return encoded;
 }
 
-}  // namespace litefs::inline v1::detail
-
-namespace litefs::inline v1 {
+}  // namespace detail
 
 inline std::vector<Row> Connection::execute(std::string_view sql, const std::vector<Value>& parameters) const {
   if (!db_) throw Error(Errc::invalid, "the connection has been moved from");
@@ -187,6 +187,7 @@ inline Connection Database::connect_at(const Moment& moment, std::stop_token sto
   return open("?at=" + detail::percent_encoded(at), SQLITE_OPEN_READONLY, std::move(stop));
 }
 
-}  // namespace litefs::inline v1
+}  // namespace v1
+}  // namespace litefs
 
 #endif  // LITEFS_DETAIL_CONNECTION_HPP

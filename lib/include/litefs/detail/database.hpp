@@ -5,7 +5,9 @@
 #include <future>
 #include <litefs/detail/connection.hpp>
 
-namespace litefs::inline v1::detail {
+namespace litefs {
+inline namespace v1 {
+namespace detail {
 
 // Ends with a null pointer, and points into `texts`. Without texts its data() is null, which means all tables.
 inline std::vector<const char*> c_array(const std::vector<std::string>& texts) {
@@ -94,9 +96,7 @@ inline void follow_rows(OpenedNode& node, const std::string& name, const Follow&
       });
 }
 
-}  // namespace litefs::inline v1::detail
-
-namespace litefs::inline v1 {
+}  // namespace detail
 
 inline Database::Database(std::shared_ptr<detail::OpenedNode> node, std::string name)
     : node_(std::move(node)), name_(std::move(name)) {
@@ -133,10 +133,10 @@ inline void Database::wait_for_table(const std::string& table, const Wait& wait)
       const Connection db = connect(wait.stop);
       if (!db.execute("SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE", {table}).empty()) return;
     } catch (const Error& error) {
-      // The node may be starting, or a long transaction may keep readers out.
-      if (error.code() != Errc::busy || detail::Clock::now() >= deadline) throw;
-      next.txid = 1;
+      if (error.code() != Errc::busy && error.code() != Errc::not_found) throw;
+      if (error.code() == Errc::busy) next.txid = 1;  // the node is starting, or a transaction has kept readers out
     }
+    if (detail::Clock::now() >= deadline) throw Error(Errc::timed_out, "'" + name_ + "' has no table '" + table + "'");
   }
 }
 
@@ -299,9 +299,9 @@ inline Position Database::export_to(const std::filesystem::path& file, const Wai
   return detail::list_of<litefs_transferred, void>(start, detail::transferred_position).at(0);
 }
 
-inline bool Database::remove(const Wait& wait) const {
+inline bool Database::remove(bool force, const Wait& wait) const {
   detail::Call call(*node_, wait);
-  const int result = litefs_delete_confirmed(call.handle(), name_.c_str(), 0, call.control());
+  const int result = litefs_delete_confirmed(call.handle(), name_.c_str(), force ? 1 : 0, call.control());
   if (result != LITEFS_NOT_FOUND) detail::check(result);
   return result == LITEFS_OK;
 }
@@ -315,6 +315,7 @@ inline Position Database::undelete(const Wait& wait) const {
   return detail::list_of<litefs_transferred, void>(start, detail::transferred_position).at(0);
 }
 
-}  // namespace litefs::inline v1
+}  // namespace v1
+}  // namespace litefs
 
 #endif  // LITEFS_DETAIL_DATABASE_HPP

@@ -5,7 +5,9 @@
 #include <litefs/detail/opened_node.hpp>
 #include <map>
 
-namespace litefs::inline v1::detail {
+namespace litefs {
+inline namespace v1 {
+namespace detail {
 
 template <class Ask>
 std::string text_of(const Ask& ask) {
@@ -56,9 +58,7 @@ inline void work_for_term(const OpenedNode& node, const std::function<void(std::
   } while (sleep_a_second(stop));
 }
 
-}  // namespace litefs::inline v1::detail
-
-namespace litefs::inline v1 {
+}  // namespace detail
 
 inline Node::Node(const Options& options) : node_(detail::OpenedNode::open(options)) {}
 
@@ -270,6 +270,7 @@ inline const std::string& Node::vfs() const { return node_->vfs(); }
 
 inline litefs_node* Node::handle() const { return node_->handle(); }
 
-}  // namespace litefs::inline v1
+}  // namespace v1
+}  // namespace litefs
 
 #endif  // LITEFS_DETAIL_NODE_HPP

@@ -19,7 +19,9 @@
 #include <mutex>
 #include <thread>
 
-namespace litefs::inline v1::detail {
+namespace litefs {
+inline namespace v1 {
+namespace detail {
 
 using Clock = std::chrono::steady_clock;
 inline constexpr std::chrono::milliseconds kWaitDefault{30'000};
@@ -79,6 +81,7 @@ struct Job {
     if (!failure) failure = why;
   }
 
+  const pid_t process = getpid();  // see OpenedNode::is_forked()
   std::stop_source stop;
   std::recursive_mutex running;
   std::shared_ptr<const Step> step;
@@ -143,7 +146,7 @@ class OpenedNode : public std::enable_shared_from_this<OpenedNode> {
   Task admit(Job::Step step);
   void start_serving_waits();
   void run(Job& job, const std::function<void()>& work) const;
-  void stop();
+  void stop() const;
   static void serve_waits(const std::stop_token& stop, const std::shared_ptr<Changes>& changes);
   static void take_role(void* context, int role, const char* primary);
 
@@ -210,11 +213,11 @@ inline OpenedNode::~OpenedNode() {
     log_failure("closing the node");
   }
   if (litefs_close(handle_.release()) == LITEFS_OK) return;
-  static_cast<void>(log_.release());
-  static_cast<void>(new std::shared_ptr<Changes>(changes_));
+  [[maybe_unused]] const Log* const leaked = log_.release();
+  static_cast<void>(new (std::nothrow) std::shared_ptr<Changes>(changes_));
 }
 
-inline void OpenedNode::stop() {
+inline void OpenedNode::stop() const {
   constexpr unsigned kReplicasWaitMs = 5000;
   check(litefs_stop(handle(), kReplicasWaitMs));
 }
@@ -463,13 +466,11 @@ inline Position transferred_position(const litefs_transferred& transferred) {
   return position_of(transferred.position);
 }
 
-}  // namespace litefs::inline v1::detail
-
-namespace litefs::inline v1 {
+}  // namespace detail
 
 inline void Task::cancel() noexcept {
-  if (!node_) return;
-  if (node_->is_forked()) return static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Job>(job_));
+  if (!job_) return;
+  if (job_->process != getpid()) return static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Job>(job_));
   job_->end();
   if (job_->thread.get_id() == std::this_thread::get_id()) job_->thread.detach();
   if (job_->thread.joinable()) job_->thread.join();
@@ -489,6 +490,7 @@ inline std::exception_ptr Task::failure() const {
   return job_->failure;
 }
 
-}  // namespace litefs::inline v1
+}  // namespace v1
+}  // namespace litefs
 
 #endif  // LITEFS_DETAIL_OPENED_NODE_HPP

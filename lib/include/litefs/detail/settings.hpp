@@ -4,7 +4,9 @@
 
 #include <litefs/options.hpp>
 
-namespace litefs::inline v1::detail {
+namespace litefs {
+inline namespace v1 {
+namespace detail {
 
 using Settings = std::vector<std::pair<std::string, std::string>>;
 
@@ -79,6 +81,8 @@ inline Settings settings_of(const Options& options) {
   return settings;
 }
 
-}  // namespace litefs::inline v1::detail
+}  // namespace detail
+}  // namespace v1
+}  // namespace litefs
 
 #endif  // LITEFS_DETAIL_SETTINGS_HPP
