@@ -105,6 +105,7 @@ cli_documents = []
 if with_program
   # litefs_exe is the program with the mount. Tests that need a mount are left out if it is not defined.
   subdir('lib/files')
+  subdir('lib/migrate')
   subdir('lib/tools')
   if fuse_dep.found()
     subdir('fuse')

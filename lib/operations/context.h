@@ -74,7 +74,7 @@ class OperationContext {
   // Writes the files of the archive in `directory` beside the `databases` there, and answers their number.
   virtual Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                         bool replaces);
-  // These two as in tools/kept/kept_files.h.
+  // These two as in files/kept_files.h.
   virtual Status export_files(const std::string& directory, const std::string& target);
   virtual Status restore_files(const std::string& directory, const std::vector<std::string>& roots);
   // As recover_litefs_copy().

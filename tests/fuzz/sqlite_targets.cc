@@ -3,13 +3,13 @@
 
 #include "fuzz/fuzz.h"
 #include "fuzz/memory_files.h"
+#include "migrate/ltx.h"
 #include "sqlite/free_list.h"
 #include "sqlite/header.h"
 #include "sqlite/journal.h"
 #include "sqlite/schema_tree.h"
 #include "sqlite/tail.h"
 #include "sqlite/wal_checkpoint.h"
-#include "tools/ltx/ltx.h"
 
 namespace litefs::fuzz {
 namespace {

@@ -84,7 +84,7 @@ TEST_CASE("a whole tree is removed only as a kept copy, or by the module that ha
                                                "lib/operations/client/temporary_directory.h",
                                                "lib/tools/daemon/archive_place.cc",
                                                "lib/tools/daemon/chosen_directory.cc",
-                                               "lib/tools/transfer/migrate_to_litefs.cc"};
+                                               "lib/migrate/migrate_to_litefs.cc"};
   const std::vector<ProductLine> lines =
       product_lines_with({"filesystem::remove_all(", "fs::remove_all(", "remove_tree("});
   CHECK_FALSE(lines.empty());

@@ -15,12 +15,13 @@ constexpr std::array<std::string_view, 12> kDirectCalls = {
     "_clock::now(",    "uv_event_loop(",       "system_runtime()",  "system_clock()",
     "system_random()", "wait_for(std::chrono", ".wait_until(mutex", "usleep("};
 
-constexpr std::array<std::string_view, 11> kMayCallDirectly = {
+constexpr std::array<std::string_view, 12> kMayCallDirectly = {
     "lib/env/",
     "lib/embed/",
     "lib/files/",
     "lib/history/",
     "lib/import/",
+    "lib/migrate/",
     "lib/operations/",
     "lib/tools/",
     "lib/base/mutex.h",                     // what Runtime::wait_until() is made of

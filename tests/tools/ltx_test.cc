@@ -1,5 +1,5 @@
 // LiteFS's transaction files, and the LZ4 in them.
-#include "tools/ltx/ltx.h"
+#include "migrate/ltx.h"
 
 #include <lz4frame.h>
 
@@ -7,7 +7,7 @@
 #include <fstream>
 
 #include "test.h"
-#include "tools/ltx/lz4_frame.h"
+#include "migrate/lz4_frame.h"
 
 namespace litefs::test {
 namespace {

@@ -1,6 +1,5 @@
 tools_sources += files(
   'backup_list.cc',
-  'past_archive.cc',
   'scratch_folder.cc',
   'store_checks.cc',
   'store_trial.cc',

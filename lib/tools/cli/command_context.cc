@@ -5,12 +5,12 @@
 #include <unistd.h>
 
 #include "base/file_choice.h"
+#include "files/kept_files.h"
+#include "files/past_archive.h"
 #include "files/unpack.h"
-#include "tools/backup/past_archive.h"
+#include "migrate/litefs_recovery.h"
 #include "tools/client/effective_user.h"
 #include "tools/client/progress.h"
-#include "tools/kept/kept_files.h"
-#include "tools/ltx/litefs_recovery.h"
 #include "tools/transfer/destinations.h"
 #include "tools/transfer/import_process.h"
 

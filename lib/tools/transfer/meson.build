@@ -2,6 +2,4 @@ tools_sources += files(
   'destinations.cc',
   'import_lock.cc',
   'import_process.cc',
-  'migrate.cc',
-  'migrate_to_litefs.cc',
 )

@@ -6,7 +6,7 @@
 #include <future>
 
 #include "operations/changes/feed_follower.h"
-#include "tools/changes/webhook.h"
+#include "operations/changes/webhook.h"
 
 namespace litefs {
 namespace {

@@ -11,11 +11,11 @@
 #include "base/unit_text.h"
 #include "env/data_layout.h"
 #include "files/file_tree.h"
+#include "files/past_archive.h"
 #include "files/unpack.h"
 #include "operations/backup/backup_session.h"
 #include "operations/backup/restore_report.h"
 #include "operations/client/temporary_directory.h"
-#include "tools/backup/past_archive.h"
 #include "tools/cli/commands/backup_flags.h"
 
 namespace litefs {

@@ -7,7 +7,7 @@
 #include "operations/transfer/import.h"
 #include "operations/transfer/undelete.h"
 #include "tools/daemon/cli_config.h"
-#include "tools/transfer/migrate.h"
+#include "migrate/migrate.h"
 
 namespace litefs {
 

@@ -11,8 +11,8 @@
 #include "env/data_layout.h"
 #include "operations/transfer/export.h"
 #include "sqlite/header.h"
-#include "tools/ltx/ltx.h"
-#include "tools/transfer/migrate.h"
+#include "migrate/ltx.h"
+#include "migrate/migrate.h"
 
 namespace litefs {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/kept/kept_files.h"
+#include "files/kept_files.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>

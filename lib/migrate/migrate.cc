@@ -1,4 +1,4 @@
-#include "tools/transfer/migrate.h"
+#include "migrate/migrate.h"
 
 #include <sqlite3.h>
 
@@ -14,7 +14,7 @@
 #include "operations/transfer/import.h"
 #include "operations/transfer/import_source.h"
 #include "sqlite/header.h"
-#include "tools/ltx/ltx.h"
+#include "migrate/ltx.h"
 
 namespace litefs {
 namespace {

@@ -1,8 +1,8 @@
-#include "tools/ltx/litefs_recovery.h"
+#include "migrate/litefs_recovery.h"
 
 #include "sql/sqlite_connection.h"
 #include "sqlite/wal.h"
-#include "tools/ltx/ltx.h"
+#include "migrate/ltx.h"
 
 namespace litefs {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/backup/past_archive.h"
+#include "files/past_archive.h"
 
 #include <sqlite3.h>
 

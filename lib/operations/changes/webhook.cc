@@ -1,4 +1,4 @@
-#include "tools/changes/webhook.h"
+#include "operations/changes/webhook.h"
 
 #include "backup/store/aws_settings.h"
 #include "base/text.h"

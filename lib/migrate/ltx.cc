@@ -1,11 +1,11 @@
-#include "tools/ltx/ltx.h"
+#include "migrate/ltx.h"
 
 #include <algorithm>
 #include <array>
 #include <cstring>
 
 #include "sqlite/header.h"
-#include "tools/ltx/lz4_frame.h"
+#include "migrate/lz4_frame.h"
 
 namespace litefs {
 namespace {

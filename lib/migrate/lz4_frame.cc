@@ -1,4 +1,4 @@
-#include "tools/ltx/lz4_frame.h"
+#include "migrate/lz4_frame.h"
 
 #include <lz4frame.h>
 

@@ -1,3 +1,0 @@
-tools_sources += files(
-  'kept_files.cc',
-)
