@@ -221,7 +221,7 @@ Result<IpcConnection> decode_hello(ByteView message);
 
 struct IpcState {
   NodeRole role = NodeRole::kStarting;
-  bool candidate = false;     // what the owner's options say
+  bool candidate = false;  // what the owner's options say
   bool may_capture = false;   // Node's
   bool asks_commits = false;  // each commit is to send BeforeCommit
   std::string primary_hostname;

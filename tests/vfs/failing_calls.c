@@ -1,5 +1,4 @@
 /* For a program of host_test.py: takes the place of functions of the C library, and fails one call of them. */
-#define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdatomic.h>
@@ -22,7 +21,7 @@ static int fails(const char* name) {
 #define FAILING(name, failure, error)                                                 \
   long failing_##name(long a, long b, long c, long d, long e, long f) __asm__(#name); \
   long failing_##name(long a, long b, long c, long d, long e, long f) {               \
-    if (fails(#name)) return errno = error, failure;                                  \
+    if (fails(#name)) return errno = (error), failure;                                \
     return ((long (*)(long, ...))dlsym(RTLD_NEXT, #name))(a, b, c, d, e, f);          \
   }
 

@@ -361,7 +361,7 @@ class Host(BackupCase):
               if (open_node(words[1]) == LITEFS_OK && only_call) litefs_backup_sync(node, 0, 200);
               must(litefs_close(node));
               puts(failed_call ? failed_call : "none");
-            }""", "-include", Path(__file__).with_name("failing_calls.c"))
+            }""", "-D_GNU_SOURCE", "-include", Path(__file__).with_name("failing_calls.c"))
 
         def fail_each(node, *only):
             node.write_config()
@@ -417,7 +417,7 @@ class Host(BackupCase):
               getchar();
               all_fail = 1;
               must(run("INSERT INTO t VALUES (2)") || sqlite3_close(db) || litefs_close(node));
-            }""", "-include", Path(__file__).with_name("failing_calls.c"))
+            }""", "-D_GNU_SOURCE", "-include", Path(__file__).with_name("failing_calls.c"))
         node = self.node()
         node.write_config()
         code = (f"import http.client, sys; sys.stderr = None; c = http.client.HTTPConnection('127.0.0.1', {node.port});"

@@ -66,7 +66,8 @@ TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId recei
   TxId to_sync;
   end_waits({}, [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
     if (waiting.need.name != name) return false;
-    if (waiting.need.durability.durable && durable < waiting.need.txid) to_sync = std::max(to_sync, waiting.need.txid);
+    if (waiting.need.durability.durable && durable < waiting.need.txid)
+      to_sync = std::max(to_sync, waiting.need.txid);
     return is_met_locked(waiting.need);
   });
   return to_sync;
