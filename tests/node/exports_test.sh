@@ -10,7 +10,10 @@ if [ -n "$stray" ]; then
   printf '%s\n' "$stray"
   exit 1
 fi
-printf '%s\n' "$exported" | grep -qx litefs_version || {
-  echo "litefs_version is not exported"
-  exit 1
-}
+declared=$(sed -n 's/^LITEFS_API [^(]*[ *]\([a-z0-9_]*\)(.*/\1/p' "$(dirname "$0")"/../../lib/include/litefs/*.h)
+for name in litefs_version $declared; do
+  printf '%s\n' "$exported" | grep -qx "$name" || {
+    echo "$name is not exported"
+    exit 1
+  }
+done

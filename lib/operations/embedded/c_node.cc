@@ -147,6 +147,11 @@ Result<std::string> words_of(const litefs_members_request& request) {
 
 }  // namespace
 
+}  // namespace litefs
+
+// Within the namespace, g++ would take them for other functions than the header's, and not export them.
+using namespace litefs;  // NOLINT(*-using-namespace)
+
 extern "C" {
 
 int litefs_get_status(litefs_node* node, litefs_status_function take, void* context, const litefs_control* control) {
@@ -204,5 +209,3 @@ int litefs_change_members(litefs_node* node, const litefs_members_request* reque
 }
 
 }  // extern "C"
-
-}  // namespace litefs

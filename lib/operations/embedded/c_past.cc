@@ -244,6 +244,11 @@ Status tell_verdict(LibraryContext& operation, const BackupVerdict& verdict, lit
 
 }  // namespace
 
+}  // namespace litefs
+
+// Within the namespace, g++ would take them for other functions than the header's, and not export them.
+using namespace litefs;  // NOLINT(*-using-namespace)
+
 extern "C" {
 
 int litefs_history(litefs_node* node, const litefs_range* range, litefs_past_transaction_function each, void* context,
@@ -331,5 +336,3 @@ int litefs_verify_backup(litefs_node* node, const char* database, int reads_all,
 }
 
 }  // extern "C"
-
-}  // namespace litefs

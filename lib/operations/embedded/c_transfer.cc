@@ -49,6 +49,11 @@ Result<KeptCopy> kept_copy_named(LibraryContext& operation, const char* id) {
 
 }  // namespace
 
+}  // namespace litefs
+
+// Within the namespace, g++ would take them for other functions than the header's, and not export them.
+using namespace litefs;  // NOLINT(*-using-namespace)
+
 extern "C" {
 
 int litefs_import(litefs_node* node, const litefs_import_request* request, litefs_transferred_function take,
@@ -145,5 +150,3 @@ int litefs_remove_kept(litefs_node* node, const char* const* ids, const litefs_c
 }
 
 }  // extern "C"
-
-}  // namespace litefs

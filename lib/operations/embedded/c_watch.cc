@@ -226,6 +226,11 @@ Status tell_incidents(NodeClient& node, litefs_incident_function each, void* con
 
 }  // namespace
 
+}  // namespace litefs
+
+// Within the namespace, g++ would take them for other functions than the header's, and not export them.
+using namespace litefs;  // NOLINT(*-using-namespace)
+
 extern "C" {
 
 int litefs_catch_up(litefs_node* node, const char* database, litefs_position* position, const litefs_control* control) {
@@ -253,5 +258,3 @@ int litefs_list_incidents(litefs_node* node, litefs_incident_function each, void
 }
 
 }  // extern "C"
-
-}  // namespace litefs
