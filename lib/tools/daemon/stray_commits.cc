@@ -87,7 +87,7 @@ void StrayCommits::look() {
 }
 
 bool StrayCommits::is_sendable(const std::string& name) const {
-  return options_.candidate && options_.filter.takes(name) && options_.durability.of(name).waits() &&
+  return may_be_primary(options_) && options_.filter.takes(name) && options_.durability.of(name).waits() &&
          name != kArchiveName;
 }
 
