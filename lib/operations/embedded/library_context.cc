@@ -44,8 +44,12 @@ Status LibraryContext::check_sqlite() {
 }
 
 Status LibraryContext::check_vfs() {
-  if (access_.importer().is_set()) return check_sqlite();
-  return Error(ErrorCode::kUnsupported, "this writes through the VFS: call sqlite3_litefs_register() first");
+  if (!access_.importer().is_set())
+    return Error(ErrorCode::kUnsupported, "this writes through the VFS: call sqlite3_litefs_register() first");
+  // A node answers before it has a role, also when this process has just taken it over.
+  const Time::time_point until = Time::now() + settings_.wait;
+  while (access_.role() == NodeRole::kStarting && Time::now() < until) TRY(wait(kAskCallerEvery));
+  return check_sqlite();
 }
 
 Error LibraryContext::explained(const Error& error) const {

@@ -35,7 +35,7 @@ class LibraryContext final : public OperationContext {
   Status wait_for_node();
   // kUnsupported: the application's SQLite is single-threaded.
   static Status check_sqlite();
-  // That too, or the VFS is not registered.
+  // That too, or the VFS is not registered. It waits for a node that is starting.
   Status check_vfs();
   // Whatever fails after the deadline has been noticed is kTimedOut, and after a cancellation kCancelled.
   Error explained(const Error& error) const;
