@@ -13,6 +13,7 @@
 #include "operations/changes/feed_follower.h"
 #include "operations/embedded/c_call.h"
 #include "tls/crypto.h"
+#include "web/answers.h"
 
 namespace litefs {
 namespace {
