@@ -213,6 +213,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"proxy.passthrough", kLiteFsKey, "", "",
      "Paths that go straight to the local application, with any method. `*` matches any text."},
     {"proxy.always-forward", kLiteFsKey, "", "", "Paths that go to the primary even with `GET` and `HEAD`."},
+    {"proxy.scopes", kNewKey, "", "",
+     "A list of rules, each with `path: PATTERN` and `db: NAMES`. Responses to such paths wait only for those "
+     "databases."},
     {"proxy.fly-replay", kNewKey, "false", "",
      "Makes a replica answer a write with a `fly-replay` header, as LiteFS does, and not forward it."},
     {"proxy.standby", kNewKey, "false", "`true` if `exec` has `if-primary`",

@@ -45,6 +45,44 @@ Status ProxyKeys::set_connections(const std::string& key, const YamlNode& value)
   return {};
 }
 
+Status ProxyKeys::set_scopes(const std::string& key, const YamlNode& value) {
+  if (value.kind != YamlNode::Kind::kList) return wrong(key, "is a list, whose items begin with '- path: PATTERN'");
+  for (const YamlNode& item : value.items) options_.proxy.scopes.push_back(TRY(read_scope(key, item)));
+  return {};
+}
+
+Result<ScopeRule> ProxyKeys::read_scope(const std::string& key, const YamlNode& item) {
+  ScopeRule rule;
+  for (const YamlNode::Entry& entry : item.entries) {
+    const std::string inner = key + "." + entry.key;
+    if (entry.key == "path") {
+      rule.path = TRY(reader_.text(inner, entry.value));
+    } else if (entry.key != "db") {
+      return reader_.at(entry.line, inner, "is unknown; an item has 'path' and 'db'");
+    } else if (entry.value.kind == YamlNode::Kind::kList) {
+      rule.databases = TRY(reader_.texts(inner, entry.value));
+    } else {
+      rule.databases = {TRY(reader_.text(inner, entry.value))};
+    }
+  }
+  const auto refuse = [&](const std::string& why) { return reader_.at(item.line, key, why); };
+  if (!rule.path.starts_with('/')) return refuse("an item needs a 'path' that begins with a slash");
+  const size_t variable = rule.path.find(kScopeVariable), after = variable + kScopeVariable.size();
+  const bool has_variable = variable != std::string::npos;
+  if (has_variable && (rule.path[variable - 1] != '/' || rule.path.find('*') < variable ||
+                       (after < rule.path.size() && rule.path[after] != '/') ||
+                       rule.path.find(kScopeVariable, after) != std::string::npos)) {
+    return refuse("{name} is one whole segment of the path, before any '*', as in /tenants/{name}/*");
+  }
+  if (rule.databases.empty()) return refuse("an item needs 'db', with the name of a database or a list of them");
+  for (const std::string& name : rule.databases) {
+    if (name.empty() || name.starts_with('/') || name.find('*') != std::string::npos)
+      return refuse("'db' has names as 'litefs status' shows them, and no globs");
+    if (!has_variable && name.find(kScopeVariable) != std::string::npos) return refuse("its 'path' has no {name}");
+  }
+  return rule;
+}
+
 const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"proxy.addr", &ProxyKeys::set_address<&ProxyOptions::listen>},
@@ -52,6 +90,7 @@ const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
       {"proxy.db", &ProxyKeys::set_list<&ProxyOptions::databases>},
       {"proxy.passthrough", &ProxyKeys::set_list<&ProxyOptions::passthrough>},
       {"proxy.always-forward", &ProxyKeys::set_list<&ProxyOptions::always_forward>},
+      {"proxy.scopes", &ProxyKeys::set_scopes},
       {"proxy.fly-replay", &ProxyKeys::set_switch<&ProxyOptions::fly_replay>},
       {"proxy.standby", &ProxyKeys::set_switch<&ProxyOptions::standby>},
       {"proxy.debug", &ProxyKeys::set_switch<&ProxyOptions::debug>},

@@ -2,11 +2,23 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "env/net/address.h"
 
 namespace litefs {
+
+// Stands for one segment of a request's path, and for that text in a database's name.
+inline constexpr std::string_view kScopeVariable = "{name}";
+
+// The only databases that the responses to these paths tell of.
+struct ScopeRule {
+  std::string path{};
+  std::vector<std::string> databases{};
+
+  bool operator==(const ScopeRule&) const = default;
+};
 
 struct ProxyOptions {
   HostPort listen{};
@@ -15,6 +27,7 @@ struct ProxyOptions {
   // Patterns of paths, in which `*` stands for any text.
   std::vector<std::string> passthrough{};
   std::vector<std::string> always_forward{};
+  std::vector<ScopeRule> scopes{};  // the first that matches counts
   size_t connections_max = 4096;
   bool standby = false;  // the application runs on the primary alone
   bool fly_replay = false;

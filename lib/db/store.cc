@@ -160,13 +160,15 @@ Result<std::shared_ptr<Database>> Store::enter(const std::string& name, bool clo
   open_.opened(database);
   MutexLock lock(mutex_);
   databases_[name] = database;
+  sorted_[name] = database;
   return database;
 }
 
 std::vector<std::shared_ptr<Database>> Store::all() {
   MutexLock lock(mutex_);
   std::vector<std::shared_ptr<Database>> databases;
-  for (const auto& [name, database] : databases_) databases.push_back(database);
+  databases.reserve(sorted_.size());
+  for (const auto& [name, database] : sorted_) databases.push_back(database);
   return databases;
 }
 

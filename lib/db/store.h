@@ -8,6 +8,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "db/open_databases.h"
@@ -59,7 +60,8 @@ class Store {
   DatabaseEnvironment env_;
   Mutex opening_;  // one open at a time. Lock order: opening_, a database's mutexes, mutex_
   Mutex mutex_;
-  std::map<std::string, std::shared_ptr<Database>> databases_ GUARDED_BY(mutex_);
+  std::unordered_map<std::string, std::shared_ptr<Database>> databases_ GUARDED_BY(mutex_);
+  std::map<std::string, std::shared_ptr<Database>> sorted_ GUARDED_BY(mutex_);  // the same, for all()
   std::set<std::string> foreign_ GUARDED_BY(mutex_);
   OpenDatabases open_;
 };

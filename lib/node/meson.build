@@ -15,6 +15,7 @@ node_sources = files(
   'output_gate.cc',
   'primary_repair.cc',
   'readiness.cc',
+  'round_queue.cc',
   'scrubber.cc',
   'status_reporter.cc',
   'unreadable_files.cc',

@@ -465,6 +465,8 @@ std::string Node::unshared_database() {
   return "";
 }
 
+void Node::promote_now(const std::string& name) { databases_->promote_now(name); }
+
 bool Node::captures(const Database& database) const {
   return database.captures() || (is_primary() && !database.is_replica());
 }

@@ -107,6 +107,8 @@ class Node {
   Error read_only();
   // Whether requests on a database's files are a primary's. Each database changes by itself.
   bool captures(const Database& database) const;
+  // A new primary promotes idle databases in the background. This one is wanted now. May do disk I/O.
+  void promote_now(const std::string& name);
   // Whether any database may be so; whether any has been since the start.
   bool may_capture() const;
   bool was_primary() const { return was_primary_; }

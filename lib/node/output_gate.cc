@@ -8,7 +8,6 @@
 #include "base/planted_bug.h"
 #include "db/capture/foreign_writes.h"
 #include "db/lifecycle/lifecycle.h"
-#include "env/quiet_signals.h"
 #include "node/core/backup_control.h"
 #include "node/core/files_control.h"
 
@@ -19,13 +18,6 @@ namespace {
 constexpr std::chrono::milliseconds kCaptureAgainAfter{20};
 // A file that goes together with all of DATA/db is missing, and not deleted. `rm -r` takes the files first.
 constexpr std::chrono::milliseconds kRemovalSettles{20};
-// The pause between two rounds: so much for each further response that waits.
-constexpr std::chrono::microseconds kPauseForEachWait{150};
-constexpr std::chrono::microseconds kRoundPauseMax{2000};
-// A round trip costs all nodes more than a commit does. So if more writers wait, they share the next one, unless the
-// replicas are far away.
-constexpr size_t kWritersWithOwnRoundsMax = 2;
-constexpr std::chrono::microseconds kWritersPauseMax{1000};
 // UnreadableFiles has to know of a recent time at which all was captured.
 constexpr int64_t kRoundCountsForNs = 100'000'000;
 // All writes wait meanwhile.
@@ -34,6 +26,11 @@ constexpr int64_t kLastCommitsMaxMs = 2000;
 constexpr size_t kClearDatabasesMax = 8;
 
 Error lost_role() { return {ErrorCode::kReadOnly, "this node is not the primary any more"}; }
+
+// The keeper's own commits to the archive wait too, but not for the keeper.
+bool covers_files(const std::string& name, bool is_for_response) {
+  return name.empty() || (name == kArchiveName && is_for_response);
+}
 
 bool is_mounted(const Options& options) { return !options.fuse_dir.empty() && !options.program.serve.is_on; }
 
@@ -53,6 +50,7 @@ std::vector<std::shared_ptr<Database>> open_ones(Store& store, const std::string
   if (name.empty()) return store.open_ones();
   const std::shared_ptr<Database> database = store.find(name);
   if (database && !database->is_resting() && database->state() == DatabaseState::kReady) return {database};
+  if (database && database->is_resting()) return {};
   std::vector<std::shared_ptr<Database>> open = store.open_ones();
   std::erase_if(open, [&](const std::shared_ptr<Database>& one) { return one != database; });
   return open;
@@ -61,9 +59,9 @@ std::vector<std::shared_ptr<Database>> open_ones(Store& store, const std::string
 }  // namespace
 
 struct OutputGate::Round {
-  std::vector<Wait> waits;
+  std::vector<OutputWait> waits;
   Positions positions;
-  bool is_counted = false;  // in writers_rounds_
+  bool is_sent = false;  // RoundQueue::sent()
   Mutex mutex;
   size_t steps GUARDED_BY(mutex) = 1;  // that have not ended
   Status outcome GUARDED_BY(mutex);
@@ -83,10 +81,7 @@ OutputGate::OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTrack
 OutputGate::~OutputGate() { stop(); }
 
 void OutputGate::stop() {
-  {
-    MutexLock lock(mutex_);
-    if (is_stopping_.exchange(true)) return;
-  }
+  if (is_stopping_.exchange(true)) return;
   if (durability_.wants_copies()) relay_.watchers().remove(*this);
   rounds_.stop();
   uploads_.stop();
@@ -225,82 +220,55 @@ bool OutputGate::stayed_replica(Stamp since) {
 }
 
 // In the order of a round: what one step misses has reached the next.
-bool OutputGate::is_clear(Stamp since) {
-  if (is_stopping_ || parts_.env.clock.monotonic_ns() >= all_readable_until_ns_) return false;
+bool OutputGate::is_clear(Stamp since, const std::string& name) {
+  const bool is_for_all = name.empty();
+  if (is_stopping_ || (is_for_all && parts_.env.clock.monotonic_ns() >= all_readable_until_ns_)) return false;
+  const auto is_confirmed = [&]() REQUIRES(mutex_) {
+    return is_for_all ? unconfirmed_.empty() && changed_.empty()
+                      : !unconfirmed_.contains(name) && !changed_.contains(name);
+  };
   {
     // After most writes this tells already, without a system call.
     MutexLock lock(mutex_);
-    if (!unconfirmed_.empty()) return false;
+    if (!is_confirmed()) return false;
   }
   FrontEnd* const front_end = relay_.front_end();
-  if ((parts_.env.keeper && !parts_.env.keeper->is_stored()) || !front_end || !front_end->is_caught_up()) return false;
-  const std::vector<std::shared_ptr<Database>> open = parts_.store.open_ones();
-  const auto is_drained = [](const std::shared_ptr<Database>& database) { return database->wal().is_drained(); };
+  FilesControl* const keeper = covers_files(name, true) ? parts_.env.keeper : nullptr;
+  if ((keeper && !keeper->is_stored()) || !front_end || !front_end->is_caught_up()) return false;
+  const auto open = is_for_all ? parts_.store.open_ones() : std::vector{parts_.store.find(name)};
+  const auto is_drained = [](const std::shared_ptr<Database>& one) { return one && one->wal().is_drained(); };
   if (open.size() > kClearDatabasesMax || !std::ranges::all_of(open, is_drained)) return false;
   MutexLock lock(mutex_);
   const Stamp now = stamp_locked();
-  return since.is_primary && now.is_primary && since.terms == now.terms && listed_term_ == terms_ &&
-         unconfirmed_.empty() && changed_.empty() && parts_.gate.has_lease();
+  return since.is_primary && now.is_primary && since.terms == now.terms && listed_term_ == terms_ && is_confirmed() &&
+         parts_.gate.has_lease();
 }
 
-void OutputGate::wait(Stamp since, Done done, Scope scope) {
-  {
-    MutexLock lock(mutex_);
-    if (!is_stopping_) {
-      ++unanswered_;
-      waits_.push_back({since, std::move(done), std::move(scope)});
-      rounds_.grow_to(1);
-      if (durability_.has_backup_level()) uploads_.grow_to(1);
-      if (waits_.size() > 1) return;
-      return rounds_.post([this] { run_round(); });
-    }
-  }
-  done(lost_role());
+void OutputGate::wait(Stamp since, Done done, Scope scope, size_t coming) {
+  OutputWait wait{since, std::move(done), std::move(scope), coming};
+  if (rounds_.add(wait)) return;
+  wait.done(is_stopping_ ? lost_role() : Error(ErrorCode::kUnavailable, "the node cannot start a thread"));
 }
 
-// A capture that fails is repeated by the gate's thread, and uploads need its batches.
+// A capture that fails is repeated by the gate's threads, and uploads need their batches.
 void OutputGate::wait_as_writer(Stamp since, Done done, Scope scope) {
   const std::shared_ptr<Database> database = parts_.store.find(scope.name);
   if (database) database->wal().gated_ns = parts_.env.clock.monotonic_ns();
   scope.is_for_writer = true;
-  size_t writers = 0;
-  {
-    MutexLock lock(mutex_);
-    writers = ++writers_[scope.name];
-  }
-  if (writers > kWritersWithOwnRoundsMax || is_stopping_ || durability_.wanted_of(scope.name).in_backup ||
-      !parts_.databases.is_primary() || !capture_once(scope).ok()) {
-    const QuietSignals quiet;  // the first wait starts threads, and the caller is a thread of the application
-    return wait(since, std::move(done), std::move(scope));
-  }
-  const auto round = std::make_shared<Round>();
-  ++unanswered_;
-  round->waits.push_back({since, std::move(done), std::move(scope)});
-  replicate(round);
-}
-
-// Nearly always all waits have one scope.
-void OutputGate::run_round() {
-  Runtime& runtime = parts_.env.runtime;
-  if (const Runtime::TimePoint now = runtime.now(); now < next_round_) runtime.sleep_for(next_round_ - now);
-  std::vector<Wait> waits;
-  {
-    MutexLock lock(mutex_);
-    const Runtime::TimePoint until = writers_round_began_ + kWritersPauseMax;
-    while (writers_rounds_ != 0 && runtime.wait_until(writers_rounds_ended_, mutex_, until)) continue;
-    waits.swap(waits_);
-  }
-  while (!waits.empty()) {
+  const bool has_own_round = !is_stopping_ && !durability_.wanted_of(scope.name).in_backup &&
+                             parts_.databases.is_primary() && rounds_.admit_writer(scope.name);
+  if (has_own_round && capture_once(scope).ok()) {
     const auto round = std::make_shared<Round>();
-    const Scope scope = waits.front().scope;
-    const auto alike = std::stable_partition(waits.begin(), waits.end(), [&](auto& one) { return one.scope != scope; });
-    round->waits.assign(std::make_move_iterator(alike), std::make_move_iterator(waits.end()));
-    waits.erase(alike, waits.end());
-    begin(round);
+    round->waits.push_back({since, std::move(done), std::move(scope)});
+    return replicate(round);
   }
+  if (has_own_round) rounds_.ended(scope, 1, false);
+  wait(since, std::move(done), std::move(scope));
 }
 
-void OutputGate::begin(const std::shared_ptr<Round>& round) {
+void OutputGate::begin(std::vector<OutputWait> waits) {
+  const auto round = std::make_shared<Round>();
+  round->waits = std::move(waits);
   Scope scope = round->waits.front().scope;
   if (scope.timeout_ms == 0) scope.timeout_ms = durability_.wanted_of(scope.name).timeout_ms;
   const Status captured = capture(scope);
@@ -311,16 +279,8 @@ void OutputGate::replicate(const std::shared_ptr<Round>& round) {
   const Scope& scope = round->waits.front().scope;
   const int64_t asked_ms = scope.timeout_ms;
   round->positions = unconfirmed_positions(scope.name);
-  if (scope.is_for_writer) {
-    MutexLock lock(mutex_);
-    ++writers_rounds_;
-    writers_round_began_ = parts_.env.runtime.now();
-    round->is_counted = true;
-  }
-  if (scope.is_for_response && !round->positions.empty()) {
-    const auto others = static_cast<int64_t>(unanswered_ - 1);
-    next_round_ = parts_.env.runtime.now() + std::min(others * kPauseForEachWait, kRoundPauseMax);
-  }
+  rounds_.sent(scope, !round->positions.empty());
+  round->is_sent = true;
   const int64_t allowance_ms = parts_.env.keeper ? parts_.env.keeper->allowance_ms() : 0;
   Positions for_backup;
   for (const auto& [name, position] : round->positions) {
@@ -413,7 +373,7 @@ Status OutputGate::record_removals(const std::string& name) {
 }
 
 Status OutputGate::capture(const Scope& scope) {
-  if (FilesControl* const keeper = scope.name.empty() ? parts_.env.keeper : nullptr) {
+  if (FilesControl* const keeper = covers_files(scope.name, scope.is_for_response) ? parts_.env.keeper : nullptr) {
     const auto is_over = [this] { return is_stopping_ || !parts_.databases.is_primary(); };
     const Status stored = keeper->wait_stored({scope.timeout_ms, scope.is_for_response, is_over});
     if (!stored.ok()) return is_over() ? lost_role() : stored.error();
@@ -471,18 +431,14 @@ void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& s
   {
     MutexLock lock(mutex_);
     now = stamp_locked();
-    if (round->is_counted && --writers_rounds_ == 0) writers_rounds_ended_.notify_one();
-    if (const Scope& scope = round->waits.front().scope; scope.is_for_writer) {
-      if ((writers_[scope.name] -= round->waits.size()) == 0) writers_.erase(scope.name);
-    }
     if (outcome.ok() && (!now.is_primary || !parts_.gate.has_lease())) outcome = lost_role();
     for (const auto& [name, position] : outcome.ok() ? round->positions : Positions()) {
       const auto found = unconfirmed_.find(name);
       if (found != unconfirmed_.end() && found->second <= position.txid) unconfirmed_.erase(found);
     }
   }
-  unanswered_ -= round->waits.size();
-  for (const Wait& wait : round->waits) {
+  rounds_.ended(round->waits.front().scope, round->waits.size(), round->is_sent);
+  for (const OutputWait& wait : round->waits) {
     CHECK_LE(wait.since.terms, now.terms);
     const bool is_one_term = now.terms == wait.since.last_term();
     const Status answer = outcome.ok() && !is_one_term && !PLANTED("response-of-former-term") ? lost_role() : outcome;

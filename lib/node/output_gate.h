@@ -8,7 +8,7 @@
 // 3. When these have them, and the node still holds the lease of that term, the round's waits succeed.
 //
 // Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
-// A round costs far more than a commit. So the more responses wait at once, the longer is the pause between two rounds.
+// A wait that names a database is about that one alone, and no other holds it up (round_queue.h).
 //
 // A database that the node cannot read fails step 1 only if it may have been written (unreadable_files.h).
 //
@@ -28,6 +28,7 @@
 #include "node/core/database_relay.h"
 #include "node/failover/primary_tracker.h"
 #include "node/failover/role_parts.h"
+#include "node/round_queue.h"
 #include "node/unreadable_files.h"
 
 namespace litefs {
@@ -35,24 +36,8 @@ namespace litefs {
 class OutputGate final : private NodeWatcher {
  public:
   using Done = std::function<void(const Status&)>;
-  // The node's role at some moment.
-  struct Stamp {
-    uint64_t terms = 0;  // how often it has become the primary
-    bool is_primary = false;
-    bool is_ahead = false;  // it is no primary any more, and its files may show commits that only it has
-
-    // The one term that may confirm what an application has done since then: the present one, or else the next.
-    uint64_t last_term() const { return terms + (is_primary ? 0 : 1); }
-  };
-
-  struct Scope {
-    bool operator==(const Scope&) const = default;
-
-    std::string name{};            // the one database that the node must have taken in; empty: all
-    int64_t timeout_ms = 0;        // 0: as configured
-    bool is_for_writer = false;    // wait_as_writer() sets it
-    bool is_for_response = false;  // else it is for work that may be older than this term, such as a job's
-  };
+  using Stamp = RoleStamp;
+  using Scope = OutputScope;
 
   OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTracker& tracker);
   ~OutputGate() override;
@@ -70,22 +55,17 @@ class OutputGate final : private NodeWatcher {
   // Before the lease passes: confirms the commits that enough replicas have, or get in a moment. May do disk I/O.
   void confirm_handoff();
   // Whether a response has nothing to wait for. False if that takes a round to find out. Does not wait.
-  bool is_clear(Stamp since);
-  // kReadOnly: the node has lost its role since the stamp. kTimedOut.
-  void wait(Stamp since, Done done, Scope scope);
-  // The same for a writer of one database. If few others wait, its own thread captures, which saves a hand-over. Else
-  // its round begins when the last one has ended, or has taken a millisecond. May do disk I/O.
+  bool is_clear(Stamp since, const std::string& name = "");
+  // kReadOnly: the node has lost its role since the stamp. kTimedOut. `coming`: as in OutputWait.
+  void wait(Stamp since, Done done, Scope scope, size_t coming = 0);
+  // The same for a writer of one database. If few others wait, its own thread captures, which saves a hand-over. May do
+  // disk I/O.
   void wait_as_writer(Stamp since, Done done, Scope scope);
   // Records the deletion of this database, or of all, if the front end has seen its file go. kBusy: not yet.
   Status record_removals(const std::string& name);
 
  private:
   using Positions = std::vector<std::pair<std::string, Position>>;
-  struct Wait {
-    Stamp since;
-    Done done;
-    Scope scope;
-  };
   struct Round;
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override;
@@ -94,8 +74,7 @@ class OutputGate final : private NodeWatcher {
 
   Stamp stamp_locked() REQUIRES(mutex_);
   bool is_term_confirmed() REQUIRES(mutex_);
-  void run_round();
-  void begin(const std::shared_ptr<Round>& round);
+  void begin(std::vector<OutputWait> waits);
   void replicate(const std::shared_ptr<Round>& round);
   Status capture(const Scope& scope);
   Status capture_once(const Scope& scope);
@@ -115,9 +94,7 @@ class OutputGate final : private NodeWatcher {
   const PrimaryTracker& tracker_;
   std::atomic<bool> is_stopping_{false};
   UnreadableFiles unreadable_{parts_.env.files, parts_.store, databases_dir(parts_.options.data_dir) + "/",
-                              parts_.options.program.serve.is_on};  // for the rounds' thread
-  Runtime::TimePoint next_round_;                                   // the same
-  std::atomic<size_t> unanswered_{0};                               // waits
+                              parts_.options.program.serve.is_on};  // for the rounds about all databases
   // By Clock::monotonic_ns(). Until then is_clear() may go by the last round, which could read all databases.
   std::atomic<int64_t> all_readable_until_ns_{0};
 
@@ -130,16 +107,11 @@ class OutputGate final : private NodeWatcher {
   uint64_t listed_term_ GUARDED_BY(mutex_) = 0;    // whose first round has taken all databases for unconfirmed
   bool is_handed_off_ GUARDED_BY(mutex_) = false;  // the last term, and the node has captured all its commits
   std::map<std::string, TxId> unconfirmed_ GUARDED_BY(mutex_);
-  std::set<std::string> changed_ GUARDED_BY(mutex_);          // plain files that may have gone since the last round
-  std::vector<Wait> waits_ GUARDED_BY(mutex_);                // for the next round
-  std::map<std::string, size_t> writers_ GUARDED_BY(mutex_);  // that wait, by their database
-  size_t writers_rounds_ GUARDED_BY(mutex_) = 0;              // that replicas have not answered
-  Runtime::TimePoint writers_round_began_ GUARDED_BY(mutex_);
-  CondVar writers_rounds_ended_;
+  std::set<std::string> changed_ GUARDED_BY(mutex_);  // plain files that may have gone since the last round
 
   // These get their threads with the first wait.
-  WorkerPool rounds_{parts_.env.runtime, "output-gate", 0};
-  WorkerPool uploads_{parts_.env.runtime, "output-backup", 0};
+  RoundQueue rounds_{parts_.env.runtime, [this](std::vector<OutputWait> waits) { begin(std::move(waits)); }};
+  WorkerPool uploads_{parts_.env.runtime, "output-backup", WorkerPool::Size{.max = 1}};
 };
 
 }  // namespace litefs

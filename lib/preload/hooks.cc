@@ -335,7 +335,8 @@ long take_write_lock(int fd, HookedFile& file, struct flock* lock) {
   const int error = errno;
   if (!is_locked_by_node(fd, kWriteLockByte, 1) || has_write_bar(fd)) return fail(error);
   if (file.served == Served::kYes) file.free_until_ms = 0;
-  return must_ask(fd, "-shm", &file) ? ask_for_write_lock(fd, file, lock) : fail(error);
+  if (must_ask(fd, "-shm", &file)) return ask_for_write_lock(fd, file, lock);
+  return tell_node_of_writer(fd) ? try_write_lock(fd, file, lock) : fail(error);
 }
 
 // False: the node takes no writes.

@@ -206,7 +206,7 @@ bool is_known(const void* caller) {
 // Not inlined, so that only the calls that get here need the stack for two paths.
 __attribute__((noinline)) bool is_served(int fd) {
   ServedFile place;
-  return find_node_for_close(fd, place);
+  return find_node_for_close(fd, "", place);
 }
 
 }  // namespace

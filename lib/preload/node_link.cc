@@ -21,9 +21,12 @@ constexpr int64_t kImpatientMs = 1000;
 constexpr long kAskAgainNs = 5'000'000;
 // For so long a close or a pragma waits for the node. After that those of the process do not wait for as long.
 constexpr int64_t kCloseMaxMs = 10'000;
+// The same for a writer that only tells of itself, and whose busy timeout does not count this time.
+constexpr int64_t kWriterMaxMs = 250;
 
 std::atomic<int64_t> impatient_until_ms{0};
 std::atomic<int64_t> closes_wait_from_ms{0};
+std::atomic<int64_t> writers_wait_from_ms{0};
 std::atomic<bool> has_explained{false};
 
 enum class Asked {
@@ -94,15 +97,15 @@ bool borrow_write_lock(int fd, int socket) {
   return false;
 }
 
-bool is_answered_in_time(int socket) {
-  const int64_t until_ms = boottime_ms() + kCloseMaxMs;
-  for (int64_t left_ms = kCloseMaxMs; left_ms > 0; left_ms = until_ms - boottime_ms()) {
+bool is_answered_in_time(int socket, bool is_writer) {
+  const int64_t max_ms = is_writer ? kWriterMaxMs : kCloseMaxMs, until_ms = boottime_ms() + max_ms;
+  for (int64_t left_ms = max_ms; left_ms > 0; left_ms = until_ms - boottime_ms()) {
     pollfd answer{.fd = socket, .events = POLLIN, .revents = 0};
     timespec left{.tv_sec = left_ms / 1000, .tv_nsec = left_ms % 1000 * 1'000'000};
     const long ready = syscall(SYS_ppoll, &answer, 1L, &left, nullptr, 0L);
     if (ready > 0 || (ready < 0 && errno != EINTR)) return true;
   }
-  closes_wait_from_ms = until_ms + kCloseMaxMs;
+  (is_writer ? writers_wait_from_ms : closes_wait_from_ms) = until_ms + kCloseMaxMs;
   return false;
 }
 
@@ -117,7 +120,7 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
   }
   long received = 0;
   const bool is_sent = send_request(socket, fd, request, place.name);
-  if (is_sent && (!request.is_optional() || is_answered_in_time(socket))) {
+  if (is_sent && (!request.is_optional() || is_answered_in_time(socket, request.kind == CommitRequest::Kind::kWriter))) {
     do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
     while (received < 0 && errno == EINTR);
   }
@@ -150,13 +153,21 @@ void explain_refusal(int fd, const char* reason) {
 void tell_node_of_close(int fd) {
   ServedFile place;
   CommitAnswer answer;
-  if (boottime_ms() >= closes_wait_from_ms && find_node_for_close(fd, place))
+  if (boottime_ms() >= closes_wait_from_ms && find_node_for_close(fd, "", place))
     ask_once(fd, place, {.kind = CommitRequest::Kind::kClosed}, answer);
+}
+
+bool tell_node_of_writer(int fd) {
+  ServedFile place;
+  CommitAnswer answer;
+  if (boottime_ms() >= writers_wait_from_ms && find_node_for_close(fd, "-shm", place))
+    ask_once(fd, place, {.kind = CommitRequest::Kind::kWriter}, answer);
+  return answer.is_accepted != 0;
 }
 
 NodeLock ask_about_lock(int fd, const CommitRequest& question) {
   ServedFile place;
-  if (!find_node_for_close(fd, place)) return NodeLock::kNone;
+  if (!find_node_for_close(fd, "", place)) return NodeLock::kNone;
   CommitAnswer answer;
   if (boottime_ms() < closes_wait_from_ms || ask_once(fd, place, question, answer) != Asked::kAnswered)
     return is_left_out(place.name) ? NodeLock::kNone : NodeLock::kKept;

@@ -11,6 +11,8 @@ namespace litefs {
 CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request);
 // Waits until the node has finished the close of this database, but not for a node that is away or stalled.
 void tell_node_of_close(int fd);
+// Tells the node that its WAL_WRITE in this wal-index is in a writer's way. True: the lock is worth another try.
+bool tell_node_of_writer(int fd);
 // What a node does about its lock on a database. One that cannot say keeps it.
 enum class NodeLock { kNone, kLent, kKept };
 // `question`: kMayLeaveWal or kMayLockOut.

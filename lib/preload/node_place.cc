@@ -254,8 +254,8 @@ Served find_node(int fd, const char* suffix, ServedFile& place) {
   return is_any_hidden && !own.is_optional ? Served::kUnknown : Served::kNo;
 }
 
-bool find_node_for_close(int fd, ServedFile& place) {
-  if (const Served served = find_node(fd, "", place); served != Served::kNo) return served == Served::kYes;
+bool find_node_for_close(int fd, const char* suffix, ServedFile& place) {
+  if (const Served served = find_node(fd, suffix, place); served != Served::kNo) return served == Served::kYes;
   if (is_served_by_any(place, kCloseSocketName)) return true;
   if (own.data_dir[0] == '\0' || !lies_with_own_node(place)) return false;
   in_data_dir("", place.socket);

@@ -31,7 +31,7 @@ void find_own_node(const char* library);
 // `suffix`: what follows the database's name in the name of the file that `fd` has open. `place` is set for kYes.
 Served find_node(int fd, const char* suffix, ServedFile& place);
 // The same for a database's close, which a node also wants to hear of if commits do not need it (kCloseSocketName).
-bool find_node_for_close(int fd, ServedFile& place);
+bool find_node_for_close(int fd, const char* suffix, ServedFile& place);
 // The own node's socket, whichever it has now.
 bool find_own_socket(PathText& socket);
 // As in kOptionalVariable.

@@ -76,6 +76,7 @@ struct CommitRequest {
     // With the database, before a pragma: would the node accept kJournal, or kExclusive? It changes nothing.
     kMayLeaveWal = 11,  // `offset_bytes` is 1 if the connection has read the database
     kMayLockOut = 12,
+    kWriter = 13,  // with -shm, if commits do not ask: the node has WAL_WRITE. Accepted if it may have given that up
   };
 
   uint32_t version = kVersion;
@@ -84,7 +85,7 @@ struct CommitRequest {
   uint8_t header[24] = {};
 
   // Whether the process goes on without an answer.
-  bool is_optional() const { return kind == Kind::kClosed || kind == Kind::kMayLeaveWal || kind == Kind::kMayLockOut; }
+  bool is_optional() const { return kind == Kind::kClosed || kind >= Kind::kMayLeaveWal; }
 };
 
 struct CommitAnswer {

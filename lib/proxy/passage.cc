@@ -15,6 +15,7 @@
 
 #include "node/core/files_control.h"
 #include "node/failover/role_requests.h"
+#include "proxy/response_scope.h"
 #include "proxy/rewrite.h"
 #include "proxy/tickets.h"
 
@@ -53,12 +54,20 @@ ProxyParts::~ProxyParts() {
   door->is_open = false;
 }
 
-void ProxyParts::wait_for_output(OutputGate::Stamp since, OutputGate::Done done) {
-  const auto on_loop = [door = door, &loop = loop, done = std::move(done)](const Status& waited) {
-    MutexLock lock(door->mutex);
-    if (door->is_open) loop.post([done, waited] { done(waited); });
+void ProxyParts::wait_for_output(OutputGate::Stamp since, const std::vector<std::string>& names,
+                                 OutputGate::Done done) {
+  const auto last = [left = std::make_shared<size_t>(names.size()), done = std::move(done)](const Status& waited) {
+    if (*left == 0) return;
+    *left = waited.ok() ? *left - 1 : 0;
+    if (*left == 0) done(waited);
   };
-  node.outputs().wait(since, on_loop, {.is_for_response = true});
+  const auto on_loop = [door = door, &loop = loop, last](const Status& waited) {
+    MutexLock lock(door->mutex);
+    if (door->is_open) loop.post([last, waited] { last(waited); });
+  };
+  // Requests for other databases would not share the round.
+  for (const std::string& name : names)
+    node.outputs().wait(since, on_loop, {.name = name, .is_for_response = true}, name.empty() ? unanswered : 0);
 }
 
 uint64_t ProxyParts::refused_files() const {
@@ -426,6 +435,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
   }
   if (is_node && head.headers.find(kClosedHeader)) return pass_on_close();
   phase_ = Phase::kAnswered;
+  if (in_application_) in_application_->note_answer();
   count_wait();
   if (from_ == From::kClient && head.status >= 500) ++parts_.counts.server_errors;
   if (!is_node) {
@@ -439,6 +449,8 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     return upstream_failed(Error(ErrorCode::kCorrupt, "101 was not asked for"));
   head.headers.remove(kNotPrimaryHeader);
   head.headers.remove(kClosedHeader);
+  if (sent_.stamp && parts_.waits_at_response) narrow_scope(head.headers);
+  head.headers.remove(kDatabasesHeader);
   remove_hop_headers(head.headers, is_tunnel_ || head.status == 426);
   if (is_tunnel_ || head.headers.get("Content-Type").starts_with("text/event-stream")) {
     sent_.is_endless = true;
@@ -470,6 +482,19 @@ void Passage::response_part(ByteView part) {
   if (exchange_->queued_bytes() > kQueuedBytesMax) upstream_->stream().pause_reading();
 }
 
+// A name that no database has may be another spelling of one that the application has written.
+void Passage::narrow_scope(const HttpHeaders& response) {
+  std::vector<std::string> names = named_databases(parts_.options.scopes, request_, response);
+  const auto is_known = [this](const std::string& name) {
+    const std::shared_ptr<Database> database = parts_.node.store().find(name);
+    return database && database->exists();
+  };
+  if (names.empty() || !std::ranges::all_of(names, is_known)) return;
+  const bool may_write = kind_ != Kind::kRead || is_tunnel_ || waiting_.stray != StrayFiles::Change::kNone;
+  if (may_write && parts_.node.environment().keeper) names.emplace_back(kArchiveName);
+  sent_.scope = std::move(names);
+}
+
 // A part may tell of any commit before it, so only the parts of one read share a wait.
 void Passage::pass_on(HeldResponse::Part part) {
   const uint64_t number = held_.add(std::move(part));
@@ -483,8 +508,10 @@ void Passage::response_paused() {
 }
 
 void Passage::await_output(uint64_t number) {
-  if (parts_.node.outputs().is_clear(*sent_.stamp)) return output_waited(number, check_files());
-  parts_.wait_for_output(*sent_.stamp, [weak = weak_from_this(), number](const Status& waited) {
+  std::vector<std::string> open = sent_.scope;
+  std::erase_if(open, [this](const std::string& name) { return parts_.node.outputs().is_clear(*sent_.stamp, name); });
+  if (open.empty()) return output_waited(number, check_files());
+  parts_.wait_for_output(*sent_.stamp, open, [weak = weak_from_this(), number](const Status& waited) {
     if (const auto self = weak.lock()) self->output_waited(number, waited.ok() ? self->check_files() : waited);
   });
 }

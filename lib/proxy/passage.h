@@ -36,8 +36,8 @@ struct ProxyParts {
   bool gates(OutputGate::Stamp since) { return waits_at_response && !node.outputs().stayed_replica(since); }
   // Whether this replica's application would show commits that a failover may lose, and that no primary has.
   bool is_ahead() { return waits_at_response && node.outputs().stamp().is_ahead; }
-  // OutputGate::wait(). `done` is called in a later turn of the loop.
-  void wait_for_output(OutputGate::Stamp since, OutputGate::Done done);
+  // OutputGate::wait() for each of the names. `done` is called once, in a later turn of the loop.
+  void wait_for_output(OutputGate::Stamp since, const std::vector<std::string>& names, OutputGate::Done done);
   // FilesControl::refusals(); 0 without files.dir.
   uint64_t refused_files() const;
   // The primary's proxy, if this node is in touch with it and passes writes there; else an empty address.
@@ -68,6 +68,7 @@ struct ProxyParts {
   uint64_t last_client = node.environment().random.nonzero_u64() / 2;
   const std::shared_ptr<size_t> held_bytes = std::make_shared<size_t>();  // by all responses
   size_t in_application = 0;  // requests that it has got, and whose responses will end
+  size_t unanswered = 0;      // of those, the ones whose responses have not begun
   ProxyStage stage = ProxyStage::kServing;
 };
 
@@ -75,15 +76,22 @@ struct ProxyParts {
 class InApplication {
  public:
   InApplication(ProxyParts& parts, RequestGate::Ticket ticket)
-      : count_(++parts.in_application), ticket_(std::move(ticket)) {}
-  ~InApplication() { --count_; }
+      : count_(++parts.in_application), unanswered_(&++parts.unanswered), ticket_(std::move(ticket)) {}
+  ~InApplication() {
+    note_answer();
+    --count_;
+  }
   InApplication(const InApplication&) = delete;
   InApplication& operator=(const InApplication&) = delete;
 
   void allow_handoff() { ticket_.reset(); }
+  void note_answer() {
+    if (unanswered_) --*std::exchange(unanswered_, nullptr);
+  }
 
  private:
   size_t& count_;
+  size_t* unanswered_;  // null once the response has begun
   RequestGate::Ticket ticket_;
 };
 
@@ -145,6 +153,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void pass_on_close();
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
+  void narrow_scope(const HttpHeaders& response);
   void pass_on(HeldResponse::Part part);
   void await_output(uint64_t number);
   Status check_files() const;
@@ -208,6 +217,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     uint64_t bytes_read = 0;  // from that primary, at the last look
     uint64_t move_count = 0;
     std::optional<OutputGate::Stamp> stamp{};  // nothing: its response does not wait here
+    std::vector<std::string> scope{""};        // the databases that the response waits for; an empty name is all
     uint64_t refused_files = 0;  // ProxyParts::refused_files() at that time
     uint64_t streak = 0;                       // ApplicationState's
     std::optional<uint64_t> unasked_part{};    // the last that is held, if the output gate has not been asked for it

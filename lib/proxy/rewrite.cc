@@ -7,6 +7,18 @@
 namespace litefs {
 namespace {
 
+// Removes all headers of that name, and answers their values, with ", " behind each.
+std::string take_list(HttpHeaders& headers, std::string_view name) {
+  std::string list;
+  for (const HttpHeader& header : headers.all) {
+    if (equal_but_for_case(header.name, name) && !header.value.empty()) list.append(header.value).append(", ");
+  }
+  headers.remove(name);
+  return list;
+}
+
+}  // namespace
+
 bool matches_stars(std::string_view pattern, std::string_view path) {
   size_t star = pattern.find('*');
   if (star == pattern.npos) return pattern == path;
@@ -19,18 +31,6 @@ bool matches_stars(std::string_view pattern, std::string_view path) {
   }
   return path.ends_with(pattern);
 }
-
-// Removes all headers of that name, and answers their values, with ", " behind each.
-std::string take_list(HttpHeaders& headers, std::string_view name) {
-  std::string list;
-  for (const HttpHeader& header : headers.all) {
-    if (equal_but_for_case(header.name, name) && !header.value.empty()) list.append(header.value).append(", ");
-  }
-  headers.remove(name);
-  return list;
-}
-
-}  // namespace
 
 bool matches_path(const std::vector<std::string>& patterns, std::string_view path) {
   return std::any_of(patterns.begin(), patterns.end(),

@@ -5,7 +5,9 @@
 
 namespace litefs {
 
-// Whether any pattern matches all of `path`. As in LiteFS `*` stands for any text, and nothing else is special.
+// Whether the pattern matches all of `path`. As in LiteFS `*` stands for any text, and nothing else is special.
+bool matches_stars(std::string_view pattern, std::string_view path);
+// Whether any of them does.
 bool matches_path(const std::vector<std::string>& patterns, std::string_view path);
 
 // Removes the headers that are meant for one connection (RFC 9110 section 7.6.1).

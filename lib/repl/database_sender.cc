@@ -66,7 +66,7 @@ std::optional<wire::HeartbeatEntry> DatabaseSender::take_heartbeat_entry() {
                               .left_bytes = left_bytes_};
 }
 
-void DatabaseSender::begin() {
+void DatabaseSender::begin(const std::optional<Permissions>& known) {
   // The replica's own claim, until the log has been looked at: else it would seem to have nothing meanwhile.
   if (held_id_ == id_ || !readable_) received_ = records_.sent().txid;
   if (!readable_) {
@@ -92,7 +92,7 @@ void DatabaseSender::begin() {
   hold_ = context_.source.hold_log(name_, id_, records_.sent().txid);
   bool stands_there = held_id_ == id_ && records_.sent() == latest_;
   if (!stands_there) return go(State::kOpening);
-  announce(DatabaseHow::kContinue);
+  announce(DatabaseHow::kContinue, known);
   state_ = State::kLive;
   send_commit();
   owner_.acknowledged(*this);
@@ -121,7 +121,7 @@ void DatabaseSender::look_for_database() {
   id_ = found->id;
   latest_ = found->position;
   records_.set_commit(found->commit.value_or(latest_.txid));
-  begin();
+  begin(found->permissions);
 }
 
 void DatabaseSender::say_unknown() {
@@ -220,7 +220,7 @@ void DatabaseSender::tick() {
   go(needs_snapshot_ ? State::kStartingSnapshot : State::kOpening);
 }
 
-void DatabaseSender::announce(DatabaseHow how) {
+void DatabaseSender::announce(DatabaseHow how, const std::optional<Permissions>& known) {
   stream_id_ = owner_.take_stream_id(*this);
   records_.stream_begun();
   changed_ = true;
@@ -230,6 +230,7 @@ void DatabaseSender::announce(DatabaseHow how) {
                                     .how = how,
                                     .from = records_.sent(),
                                     .reason = snapshot_reason_});
+  if (known) return context_.link.send(wire::DatabasePermissions{.stream_id = stream_id_, .permissions = *known});
   if (how != DatabaseHow::kUnknown) send_permissions();
 }
 

@@ -89,7 +89,8 @@ class DatabaseSender {
   DatabaseSender(const DatabaseSender&) = delete;
   DatabaseSender& operator=(const DatabaseSender&) = delete;
 
-  void begin();
+  // `known`: the permissions that the source has just told, if any.
+  void begin(const std::optional<Permissions>& known);
   // Instead of begin(): the replica has everything through `received` and cannot take more, as it says.
   void refused_by_replica(TxId received, const std::string& why);
   // Begins the next asynchronous step; the session hears of its end by turn_done().
@@ -143,7 +144,7 @@ class DatabaseSender {
   void look_for_database();
   void say_unknown();
   void go(State state);
-  void announce(wire::DatabaseHow how);
+  void announce(wire::DatabaseHow how, const std::optional<Permissions>& known = {});
   void snapshot_instead(const Error& why);
   void fail(const Error& error);
   void send_batch(const std::shared_ptr<const CommitBatch>& batch);

@@ -280,8 +280,17 @@ void PeerServer::want_sync(const std::string& name, TxId through) {
   for (const auto& session : sessions_) session->want_sync(name, through);
 }
 
+// A connection that waits is not read, so its end is not seen. To begin one in vain would cost work for each database.
 void PeerServer::admit_waiting() {
-  for (const auto& session : sessions_) session->admit_waiting();
+  for (auto session = sessions_.begin(); session != sessions_.end(); ++session) {
+    PrimarySession& own = **session;
+    const auto is_successor = [&](const auto& later) {
+      return later->is_waiting() && later->replica() == own.replica() && !own.outranks(*later);
+    };
+    if (own.is_waiting() && std::any_of(std::next(session), sessions_.end(), is_successor))
+      own.goodbye(wire::GoodbyeReason::kOther, "this node has connected again", "");
+    own.admit_waiting();
+  }
 }
 
 std::vector<std::string> PeerServer::waiting_urls() const {

@@ -39,7 +39,7 @@ void SenderSet::add_sender(const PrimaryDatabase& database, const wire::Database
   DatabaseSender& s = *sender;
   senders_[database.name] = std::move(sender);
   restless_.insert(&s);
-  s.begin();
+  s.begin(database.permissions);
 }
 
 void SenderSet::remove_sender(const std::string& name) {

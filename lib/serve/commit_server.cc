@@ -115,10 +115,15 @@ void CommitServer::take(const Call& call) {
 // Without an error, the call is answered now or later.
 Status CommitServer::decide(const Call& call, const CommitRequest& request, const std::string& name) {
   using Kind = CommitRequest::Kind;
-  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kMayLockOut)
+  if (request.version != CommitRequest::kVersion || request.kind < Kind::kFrame || request.kind > Kind::kWriter)
     return Error(ErrorCode::kUnsupported, "the application's library is of a later release");
   if (!node_.options().program.serve.choice.takes(name)) {
     answer(call, name, {}, INT64_MAX);
+    return {};
+  }
+  node_.promote_now(name);
+  if (request.kind == Kind::kWriter) {
+    send_answer(*call, {.is_accepted = node_.is_primary() ? 1u : 0u});
     return {};
   }
   if (request.kind == Kind::kClosed) {

@@ -115,15 +115,24 @@ void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::T
   changed_.notify_one();
 }
 
-void FileFollower::flush(Runtime::TimePoint deadline, bool is_last_chance) {
+void FileFollower::flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance) {
   MutexLock lock(mutex_);
   if (is_last_chance && !retries_until_) retries_until_ = env_.runtime.now() + kPatientFor;
-  for (auto& [name, pending] : pending_) {
-    if ((!pending.reason.empty() && !is_last_chance) || std::exchange(pending.is_awaited, true)) continue;
-    ++awaited_;
-    if (!pending.is_running) set_due(name, pending, env_.runtime.now());
+  // A single file goes ahead of the others, which may be thousands.
+  const Runtime::TimePoint due = name.empty() ? env_.runtime.now() : Runtime::TimePoint();
+  auto [next, end] = name.empty() ? std::pair(pending_.begin(), pending_.end()) : pending_.equal_range(name);
+  for (; next != end; ++next) {
+    auto& [each, pending] = *next;
+    if (!pending.reason.empty() && !is_last_chance) continue;
+    const bool was_awaited = std::exchange(pending.is_awaited, true);
+    if (!was_awaited) ++awaited_;
+    if (!pending.is_running && (!was_awaited || !name.empty())) set_due(each, pending, due);
   }
-  while (awaited_ != 0 && !is_stopping_ && env_.runtime.wait_until(looked_, mutex_, deadline)) {
+  const auto is_awaited = [&]() REQUIRES(mutex_) {
+    const auto found = pending_.find(name);
+    return name.empty() ? awaited_ != 0 : found != pending_.end() && found->second.is_awaited;
+  };
+  while (is_awaited() && !is_stopping_ && env_.runtime.wait_until(looked_, mutex_, deadline)) {
   }
 }
 
@@ -139,9 +148,8 @@ Status FileFollower::Pending::check(const std::string& name) const {
 
 Status FileFollower::check_followed(const std::string& name) {
   MutexLock lock(mutex_);
-  for (const auto& [each, pending] : pending_) {
-    if (name.empty() || each == name) TRY(pending.check(each));
-  }
+  auto [next, end] = name.empty() ? std::pair(pending_.begin(), pending_.end()) : pending_.equal_range(name);
+  for (; next != end; ++next) TRY(next->second.check(next->first));
   return {};
 }
 
@@ -205,7 +213,8 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
     if (pending.is_awaited && !is_retried && (was_awaited || is_done)) {
       pending.is_awaited = false;
       CHECK_GT(awaited_, 0u);
-      if (--awaited_ == 0) looked_.notify_all();
+      --awaited_;
+      looked_.notify_all();
     }
     if (is_done) {
       pending_.erase(name);
@@ -224,6 +233,7 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
 }
 
 Status FileFollower::look(const std::string& name, bool is_patient) {
+  node_.promote_now(name);  // else the change would be undone, as on a replica
   std::shared_ptr<Database> database = node_.store().find(name);
   if (!database || (database->state() == DatabaseState::kReady && !database->exists())) {
     if (!TRY(is_to_adopt(name, !database, is_patient))) return {};

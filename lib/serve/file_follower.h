@@ -32,9 +32,10 @@ class FileFollower {
   void look_at(const std::string& name);
   // Notes the files that were blank or unfit at the last look, and may have been written. That raises no event.
   void look_at_blank_files();
-  // Looks at once at all that is noted, and waits for that until the deadline. A file that is reported as not
-  // replicated is left out, but for a primary's last chance: then each file is tried again and again for a moment.
-  void flush(Runtime::TimePoint deadline, bool is_last_chance);
+  // Looks at once at this file if it is noted, or at all if the name is empty, and waits for that until the deadline. A
+  // file that is reported as not replicated is left out, but for a primary's last chance: then each file is tried again
+  // and again for a moment.
+  void flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance);
   // Whether no file waits for a look, is unreplicated, or may become a database without an event.
   bool is_idle();
   // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.

@@ -108,23 +108,23 @@ Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string
 }
 
 Status PlainFrontEnd::catch_up_with(const std::string& name) {
-  TRY(flush());
+  TRY(flush(name));
   return is_following_ ? follower_.check_followed(name) : Status();
 }
 
 Result<std::map<std::string, Error>> PlainFrontEnd::catch_up_with_readable() {
-  TRY(flush());
+  TRY(flush(""));
   return follower_.failed_looks();
 }
 
-// Waits until the follower has looked at all files that have changed by now.
-Status PlainFrontEnd::flush() {
+// Waits until the follower has looked at this file, or at all, if they have changed by now.
+Status PlainFrontEnd::flush(const std::string& name) {
   if (!is_following_) return {};
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
   const bool has_all_events = watcher_->flush(deadline);
   follower_.look_at_blank_files();
-  follower_.flush(deadline, node_.is_stopping() && node_.is_primary());
+  follower_.flush(name, deadline, node_.is_stopping() && node_.is_primary());
   if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
   return {};
 }
@@ -140,6 +140,7 @@ bool PlainFrontEnd::has_users() {
 
 Status PlainFrontEnd::delete_database(const std::string& name) {
   if (!node_.takes_writes()) return node_.read_only();
+  node_.promote_now(name);
   catch_up();  // the file may be new
   const std::shared_ptr<Database> database = node_.store().find(name);
   const bool is_stopped = database && database->state() == DatabaseState::kStopped;

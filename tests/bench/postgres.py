@@ -1,5 +1,5 @@
 """A Node.js application as `litefs init` sets it up on three nodes, on PostgreSQL with two standbys, and unreplicated
-behind HAProxy. Both clusters wait for one copy, and neither syncs. Needs root.
+behind HAProxy. Both clusters wait until the primary and one copy have synced a write. Needs root.
 
 It needs Debian's postgresql, haproxy and wrk, Node.js 22, and the npm package pg in NODE_PATH. The contenders take
 turns. JSON lines with medians go to standard output. LITEFS_BIN names another build.
@@ -98,14 +98,17 @@ def load(port, clients, script):
     return float(re.search(r"Requests/sec:\s+([\d.]+)", text)[1]), float(slow) * MILLISECONDS[unit]
 
 
-def web(stack, directory, rounds):
+def web(stack, directory, options):
     top, alone = Path(tempfile.mkdtemp(dir=directory)), new_port()
-    site = stack.enter_context(NodeStandby(directory, LITEFS))
+    site, syncs = NodeStandby(directory, LITEFS), not options.unsynced
+    for node in () if syncs else site.nodes:
+        node.config_file.write_text(node.config_file.read_text().replace("durable: true", "durable: false"))
+    stack.enter_context(site)
     ports = {"primary": site.active.proxy_port, "standby": site.port, "postgres": new_port(), "haproxy": new_port()}
     spawn(stack, *APPLICATION, alone, top / "alone.db")
     (top / "haproxy.cfg").write_text(HAPROXY_SETTINGS.format(port=ports["haproxy"], target=alone))
     spawn(stack, "haproxy", "-db", "-f", top / "haproxy.cfg")
-    spawn(stack, *APPLICATION, ports["postgres"], f"postgres:{start_postgres(stack, directory, syncs=False)}")
+    spawn(stack, *APPLICATION, ports["postgres"], f"postgres:{start_postgres(stack, directory, syncs)}")
     (top / "read").write_text("")
     (top / "write").write_text('wrk.method = "POST"; wrk.body = "x"')
     for port in ports.values():
@@ -113,7 +116,7 @@ def web(stack, directory, rounds):
         for work in "read", "write":
             load(port, 8, top / work)  # until Node.js has compiled its code
     for work, clients in ("read", 1), ("read", 32), ("write", 1), ("write", 32):
-        medians = in_turns(rounds, ports, lambda name: load(ports[name], clients, top / work))
+        medians = in_turns(options.rounds, ports, lambda name: load(ports[name], clients, top / work))
         print(json.dumps({"bench": f"web_{work}_{clients}", "per_s": {name: round(m[0]) for name, m in medians.items()},
                           "p99_ms": {name: round(m[1], 1) for name, m in medians.items()}}))
 
@@ -121,11 +124,12 @@ def web(stack, directory, rounds):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5, help="default: %(default)s")
+    parser.add_argument("--unsynced", action="store_true", help="neither cluster syncs")
     options = parser.parse_args()
 
     def run(directory):
         with contextlib.ExitStack() as stack:
-            web(stack, directory, options.rounds)
+            web(stack, directory, options)
         return 0
 
     return sandbox.run(run, needs_fuse=False)

@@ -20,6 +20,7 @@ from support.cluster import QUORUM, Cluster, start_all
 from support.node import Node, insert, until
 
 SETTLE_S = 5
+DURABLE = {**QUORUM, "durable": True}
 
 
 def primary_among(nodes):
@@ -42,7 +43,7 @@ def seconds_of(change, others):
 
 def measure(stack, directory, count):
     top = Path(tempfile.mkdtemp(dir=directory))
-    nodes = Cluster([Node(top, f"node{number}", "serve").configure(durability=QUORUM) for number in range(3)], "raft")
+    nodes = Cluster([Node(top, f"node{number}", "serve").configure(durability=DURABLE) for number in range(3)], "raft")
     for node in nodes:
         node.config["lease"]["raft"] = {"peers": [peer.url for peer in nodes]}
         stack.callback(lambda node=node: node.process and node.kill())

@@ -16,6 +16,13 @@ TEST_CASE("commits that are a batch's time apart are never batched") {
   for (int64_t i = 1; i <= 1000; ++i) REQUIRE(pace.after_capture(i * PollPace::kBatchUs) == PollPace::kShortUs);
 }
 
+TEST_CASE("a writer that is already syncing its next commit gets one long batch") {
+  PollPace pace;
+  pace.hold();
+  CHECK(pace.after_capture(PollPace::kBatchUs) == PollPace::kLongBatchUs);
+  CHECK(pace.after_capture(2 * PollPace::kLongBatchUs) == PollPace::kShortUs);
+}
+
 TEST_CASE("a stream of commits is captured in batches after a burst of short pauses") {
   PollPace pace;
   int64_t now_us = 1'000'000;

@@ -8,18 +8,11 @@ import subprocess
 
 from support.case import FULL, ServeCase, main_without_root
 from support.cluster import make_primary, start_all
-from support.node import CREATE, ROWS, WAL, insert, state_of, until
+from support.node import CREATE, ROWS, WAL, insert, open_files, state_of, until
 
 MANY = 3000 if FULL else 200
 DESCRIPTORS_MAX = 256
 WRITE_VERSION_AT = 18  # in a database's header; 2 means WAL mode
-
-
-def open_files(node):
-    """The names of the node's open files in the directory of the databases."""
-    listing = subprocess.run(["find", f"/proc/{node.process.pid}/fd", "-lname", f"{node.mount}/*", "-printf", "%l\n"],
-                             capture_output=True, text=True).stdout
-    return {os.path.basename(path) for path in listing.splitlines()}
 
 
 def until_gone(node, name):

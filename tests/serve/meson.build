@@ -1,5 +1,5 @@
 # `litefs serve`, seen from outside.
-foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'lost']
+foreach name : ['node', 'files', 'downtime', 'programs', 'orphans', 'lost', 'idle']
   test('serve-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 test('serve-roles', python, args: files('roles_test.py'), kwargs: web_settings)

@@ -107,8 +107,8 @@ class SimulatedDeployment(Deployment):
         super().__init__(top, story)
         self.dice, self.links = random.Random(seed), Links(self)
         self.is_durable = story.durability in ("quorum", "response") and self.dice.random() < 0.6
-        for node in self.nodes if self.is_durable else ():
-            node.configure(durability={"durable": True})
+        for node in self.nodes:
+            node.configure(durability={"durable": self.is_durable})
         print("durability.durable is", self.is_durable)
         if story.timeouts != "short":  # the story's faults are the only delays that its times have to allow for
             control("no-stalls", "-")

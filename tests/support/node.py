@@ -328,6 +328,13 @@ def address_of(node):
     return until(lambda: node.status().get("addr"))
 
 
+def open_files(node):
+    """The names of the node's open files in the directory of the databases."""
+    listing = subprocess.run(["find", f"/proc/{node.process.pid}/fd", "-lname", f"{node.mount}/*", "-printf", "%l\n"],
+                             capture_output=True, text=True).stdout
+    return {os.path.basename(path) for path in listing.splitlines()}
+
+
 def state_of(node, name):
     """The database's entry in the node's status; empty if there is none."""
     return next((database for database in node.status().get("databases", []) if database["name"] == name), {})

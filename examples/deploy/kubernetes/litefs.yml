@@ -21,6 +21,7 @@ kubernetes:
 
 durability:
   level: quorum                         # a failover loses no write that a client saw confirmed
+  durable: true                         # nor does a power cut of all nodes
   at: response
 
 backup:

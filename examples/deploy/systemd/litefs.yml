@@ -27,4 +27,5 @@ backup:
 # A commit waits for a majority, so a failover loses nothing.
 durability:
   level: quorum
+  durable: true
   unguarded-writers: refuse             # under litefs-serve, start each writer by `litefs run`

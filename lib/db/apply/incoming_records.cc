@@ -95,6 +95,7 @@ void IncomingRecords::pass_on(const std::vector<ChangeLog::Entry>& entries) {
 
 Status IncomingRecords::sync() {
   CaptureLock lock(state_.mutex);
+  if (state_.life.is_evicted()) return state_.status.not_stopped();
   TRY(state_.usable());
   if (PLANTED("unsynced-replica-log")) return {};
   return state_.sync_log();

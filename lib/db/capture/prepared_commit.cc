@@ -47,6 +47,7 @@ Result<TxId> PreparedCommit::prepare(const CommitPoint& point) {
 
 Status PreparedCommit::sync() {
   CaptureLock lock(state_.mutex);
+  if (state_.life.is_evicted()) return state_.status.not_stopped();
   TRY(state_.usable());
   return state_.sync_log();
 }

@@ -42,6 +42,7 @@ class WalCapture {
   // Around an application's sync of -wal.
   void sync_begins() { ++wal_syncs_; }
   void sync_ended(const Status& synced);
+  bool is_syncing() const { return wal_syncs_ > 0; }
   // An application synced a file of this database: what is captured from now on is worth a sync.
   void note_application_sync() {
     application_syncs_ = true;

@@ -114,7 +114,8 @@ bool FileSharing::evict_if(const std::function<bool()>& is_idle) {
       const Status followed = parts_.journal.follow();
       if (!followed.ok()) env_.log.debug("no rest yet").kv("database", paths_.name()).error(followed.error());
     }
-    if (!is_settled() || !is_idle()) return false;
+    // An evicted database counts as synced, so no durable wait has to reopen it.
+    if (!is_settled() || !state_.sync_log().ok() || !is_idle()) return false;
     note_lineage(state_, files_);
     become_evicted();
     return true;

@@ -46,11 +46,11 @@ void Lifecycle::wait_free(const Error& why) {
   if (state_.status.state() == DatabaseState::kOpening) state_.life.on(Life::kBlock, why.message());
 }
 
-Status Lifecycle::become_primary(Epoch epoch) {
+Status Lifecycle::become_primary(Epoch epoch, bool is_late) {
   if (env_.make_room) env_.make_room();
   CaptureLock lock(state_.mutex);
   const bool is_parked = env_.sharing.keeps_locks && state_.life.is(Life::kEvictedReplica);
-  const bool stays_parked = is_parked && sharing_.change_role_evicted();
+  const bool stays_parked = is_parked && sharing_.change_role_evicted(is_late);
   if (is_parked && !stays_parked) TRY(state_.usable());
   if (!state_.life.is_started()) {
     state_.start_epoch = epoch;  // so that no start as a replica comes before that as a primary
@@ -87,7 +87,7 @@ Status Lifecycle::become_replica() {
     CaptureLock lock(state_.mutex);
     if (!state_.captures()) return {};
     if (state_.status.not_stopped().ok()) TRY(sharing_.take_file_back());
-    const bool stays_parked = sharing_.change_role_evicted();
+    const bool stays_parked = sharing_.change_role_evicted(false);
     if (state_.life.is_started() && state_.status.not_stopped().ok() && !stays_parked) {
       TRY(sharing_.prepare_demotion());
       if (!state_.captures()) return {};

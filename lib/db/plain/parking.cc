@@ -119,11 +119,16 @@ bool Parking::begin_unopened(bool as_replica) {
 }
 
 // Control names a primary before applications can write, and a replica only when they cannot any more.
-bool Parking::change_role() {
-  if (!locks_ || env_.plain->bars_writers(paths_.name()) || !state_.control().wal_in_file) return false;
-  Result<std::unique_ptr<Mapping>> locked = lock_for_other_role();
+bool Parking::change_role(bool may_be_gone) {
+  if (!locks_ || !state_.control().wal_in_file) return false;
+  Result<std::unique_ptr<Mapping>> locked = std::unique_ptr<Mapping>();
+  if (!env_.plain->bars_writers(paths_.name())) locked = lock_for_other_role();
   change_ = FileChange::kNone;
-  if (!locked.ok() || !locked.value()) return false;
+  const bool is_locked = locked.ok() && locked.value();
+  if (!is_locked) {
+    const Result<FileChange> change = find_file_change(env_.files, paths_.database(), locks_->database);
+    if (!may_be_gone || !change.ok() || change.value() != FileChange::kRemoved) return false;
+  }
   const Status noted = state_.change_evicted([this]() NO_THREAD_SAFETY_ANALYSIS {
     // As in Demotion::become_replica().
     if (!state_.life.is_replica()) return replica_.shown() ? replica_.go_on_showing() : replica_.take_shown(false);
@@ -132,7 +137,7 @@ bool Parking::change_role() {
     if (control.current.anchor.frame == 0) control.current.anchor = WalAnchor();
     state_.store(control);
   });
-  if (noted.ok()) locks_->replace_shm(std::move(locked).value());
+  if (noted.ok() && is_locked) locks_->replace_shm(std::move(locked).value());
   return noted.ok();
 }
 

@@ -32,8 +32,8 @@ class Parking {
   // not, and nothing is locked.
   bool begin_unopened(bool as_replica) REQUIRES(capture_mutex);
   // Exchanges the parked locks for those of the other role, and notes that role in control. False: the database has to
-  // be opened for that, and nothing has changed.
-  bool change_role() REQUIRES(capture_mutex);
+  // be opened for that, and nothing has changed. With `may_be_gone`, a removed file changes its role without locks.
+  bool change_role(bool may_be_gone) REQUIRES(capture_mutex);
   // Whether an application has begun a transaction since, or another program has changed the files.
   Result<bool> is_touched() REQUIRES(capture_mutex);
   // Takes the locks over again, without a gap. kDiverged: they are gone, and the database has to be started anew.

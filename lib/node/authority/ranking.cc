@@ -46,8 +46,12 @@ std::map<std::string, std::vector<SurveyedCopy>> copies_by_name(const Roster& ro
   for (const Witness* witness : witnesses) newest_synced = std::max(newest_synced, witness->answer->synced);
   for (const Witness* witness : witnesses) {
     if (roster.latecomer_at(witness->url) && witness->holdings == Holdings::kFiles) continue;
+    auto next = all.begin();
     for (const wire::DatabaseHeld& held : witness->databases) {
-      std::vector<SurveyedCopy>& copies = all[held.name];
+      // The names come in order, so the next entry is nearly always the one.
+      if (next == all.end() || next->first != held.name) next = all.try_emplace(next, held.name);
+      std::vector<SurveyedCopy>& copies = next++->second;
+      copies.reserve(witnesses.size());
       if (copies.empty() || copies.back().at != witness) copies.push_back({.at = witness, .real = held.position});
       SurveyedCopy& copy = copies.back();
       if (copy.real == kUnknownPosition && held.position != kUnknownPosition) copy.lost_at = held.position;

@@ -1,6 +1,7 @@
 #include "node/failover/database_roles.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "db/apply/replica_files.h"
 #include "db/capture/prepared_commit.h"
@@ -8,6 +9,14 @@
 #include "env/worker_pool.h"
 
 namespace litefs {
+namespace {
+
+// To promote so many evicted databases takes about as long as the election.
+constexpr size_t kEvictedAtOnceMax = 256;
+constexpr std::chrono::milliseconds kClaimAgainAfter{1};
+constexpr int kClaimTriesMax = 100;
+
+}  // namespace
 
 void DatabaseRoles::set_epoch(Epoch epoch) {
   set_due();  // before, for may_capture(); and behind, for an align() that is just beginning
@@ -80,11 +89,30 @@ void DatabaseRoles::take_back(const std::shared_ptr<Database>& database) {
   release(database->name());
 }
 
+// The epoch is read under the claim, so that a demotion cannot pass the database meanwhile.
+void DatabaseRoles::promote_now(const std::string& name) {
+  const std::shared_ptr<Database> database = is_due() ? store_.find(name) : nullptr;
+  for (int tries = 0; database && is_primary() && is_due() && !database->captures() && tries < kClaimTriesMax; ++tries) {
+    if (claim(name)) {
+      if (const Epoch now = epoch(); now.value != 0) static_cast<void>(align(database, now).ok());  // align() reports
+      return release(name);
+    }
+    if (!database->is_resting()) return;  // it may be lent, and for long
+    env_.runtime.sleep_for(kClaimAgainAfter);
+  }
+}
+
 Status DatabaseRoles::align() {
   const uint64_t asked = asked_;
   Status all;
   if (std::exchange(listed_, asked) != asked) due_ = store_.all();
-  const std::vector<std::shared_ptr<Database>> due = std::exchange(due_, {});
+  std::vector<std::shared_ptr<Database>> due = std::exchange(due_, {});
+  if (std::exchange(puts_off_evicted_, false)) {
+    const auto evicted = std::ranges::stable_partition(due, std::not_fn(&Database::is_resting));
+    if (evicted.size() > kEvictedAtOnceMax) due_.assign(evicted.begin(), evicted.end());
+    due.resize(due.size() - due_.size());
+    if (!due_.empty()) late_epoch_ = epoch();
+  }
   std::vector<Status> outcomes(due.size());
   // An open database syncs its control file.
   share_out(env_.runtime, due.size(), [&](size_t i) {
@@ -105,7 +133,7 @@ Status DatabaseRoles::align() {
               env_.clock.monotonic_ns() / 1'000'000)
         .error(all.error());
   }
-  if (all.ok()) aligned_ = asked;
+  if (due_.empty()) aligned_ = asked;
   return all;
 }
 
@@ -128,7 +156,7 @@ Status DatabaseRoles::align(const std::shared_ptr<Database>& database, Epoch epo
     return is_elected_ ? database->lifecycle().leave_epoch_zero() : Status();
   }
   const bool was_replica = database->is_replica();
-  TRY(database->lifecycle().become_primary(epoch));
+  TRY(database->lifecycle().become_primary(epoch, epoch == late_epoch_.load()));
   if (was_replica && !database->is_resting()) begins_capture_(database);
   if (database->commit().is_open()) gate_.watch(database);
   // Replicas that stayed connected through a cancelled handoff hear of a diverged database only by a commit.

@@ -50,6 +50,10 @@ class DatabaseRoles {
   // Tries each database once that has not been in its role since set_due(). The error names one that is not in its
   // role.
   Status align();
+  // If very many databases are evicted, the next align() leaves those to the one after it. By align()'s thread.
+  void put_off_evicted() { puts_off_evicted_ = true; }
+  // Promotes a database that align() has not come to yet. Any thread that may wait for the disk.
+  void promote_now(const std::string& name);
   // A database that is still a replica's, and does not show all of its log; empty: there is none.
   std::string held_back();
 
@@ -79,6 +83,8 @@ class DatabaseRoles {
   std::atomic<uint64_t> aligned_{0};
   std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_
   std::optional<uint64_t> listed_;
+  bool puts_off_evicted_ = false;
+  std::atomic<Epoch> late_epoch_{};  // in which evicted databases are promoted after the node has begun to take writes
   RepeatLog repeats_;
   Mutex mutex_;  // a leaf
   std::set<std::string> claimed_ GUARDED_BY(mutex_);

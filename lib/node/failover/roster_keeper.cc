@@ -78,7 +78,7 @@ void RosterKeeper::look_who_is_in_sync(const std::vector<Followers::Follower>& f
   synced_ = std::move(synced);
   std::erase_if(had_all_ms_, [&](const auto& had) { return now_ms - had.second > kInSyncMs; });
   if (!marks) return;
-  marked_ = parts_.positions();
+  marked_ = synced_.empty() ? Positions() : parts_.positions();  // a replica has all at the moment of its SYNCED
   marked_ms_ = now_ms;
 }
 

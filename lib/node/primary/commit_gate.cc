@@ -202,7 +202,7 @@ Result<bool> CommitGate::go_on(Commit& commit, const Status& connected) {
 
 Status CommitGate::sync(const Commit& commit) {
   if (!commit.need.durability.durable) return {};
-  calls_.want_sync(commit.need.name, commit.need.txid);
+  if (!followers_.is_met(commit.need)) calls_.want_sync(commit.need.name, commit.need.txid);
   return commit.database->commit().sync();
 }
 

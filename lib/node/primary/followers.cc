@@ -64,15 +64,15 @@ TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId recei
       if (lacked != one.lacked.end() && received >= lacked->second.txid) one.lacked.erase(lacked);
       one.update();
     }
-    if (waiting_.empty()) return {};
+    if (!waiting_.contains(name)) return {};
   }
   TxId to_sync;
-  end_waits({}, [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
-    if (waiting.need.name != name) return false;
+  const auto is_met = [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
     if (waiting.need.durability.durable && durable < waiting.need.txid)
       to_sync = std::max(to_sync, waiting.need.txid);
     return is_met_locked(waiting.need);
-  });
+  };
+  end_waits({}, is_met, &name);
   return to_sync;
 }
 
@@ -156,39 +156,43 @@ bool Followers::is_met_locked(const Need& need) const {
   return !voters_.empty();
 }
 
-void Followers::wait(Need need, int64_t until_ms, Done done) {
+void Followers::wait(const Need& need, int64_t until_ms, Done done) {
   if (in_use_) in_use_();
   Status now;
   {
     MutexLock lock(mutex_);
     now = is_open_;
-    if (now.ok() && !is_met_locked(need)) return waiting_.push_back({std::move(need), until_ms, std::move(done)});
+    if (now.ok() && !is_met_locked(need))
+      return void(waiting_.emplace(need.name, Waiting{need, until_ms, std::move(done)}));
   }
   done(now);
 }
 
 void Followers::progressed(const std::string& name, uint64_t record_bytes) {
   MutexLock lock(mutex_);
-  for (Waiting& one : waiting_) {
-    if (one.need.name != name || one.need.txid.value == 0) continue;
+  for (auto [next, end] = waiting_.equal_range(name); next != end; ++next) {
+    Waiting& one = next->second;
+    if (one.need.txid.value == 0) continue;
     one.extension_ms = one.need.durability.timeout_ms + static_cast<int64_t>(record_bytes / kLoggedBytesPerMs);
   }
 }
 
 bool Followers::has_waiting(const std::string& name) {
   MutexLock lock(mutex_);
-  return std::any_of(waiting_.begin(), waiting_.end(), [&](const Waiting& one) { return one.need.name == name; });
+  return waiting_.contains(name);
 }
 
-void Followers::end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends) {
-  std::list<Waiting> ended;
+void Followers::end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends,
+                          const std::string* name) {
+  std::vector<Waiting> ended;
   {
     MutexLock lock(mutex_);
-    for (auto next = waiting_.begin(); next != waiting_.end();) {
+    auto [next, end] = name ? waiting_.equal_range(*name) : std::pair(waiting_.begin(), waiting_.end());
+    while (next != end) {
       const auto one = next++;
-      if (!ends(*one)) continue;
-      CHECK(!status.ok() || is_met_locked(one->need));
-      ended.splice(ended.end(), waiting_, one);
+      if (!ends(one->second)) continue;
+      CHECK(!status.ok() || is_met_locked(one->second.need));
+      ended.push_back(std::move(waiting_.extract(one).mapped()));
     }
   }
   for (const Waiting& one : ended) one.done(status);
@@ -206,7 +210,7 @@ bool Followers::is_unused() {
 void Followers::expire(int64_t now_ms) {
   {
     MutexLock lock(mutex_);
-    for (Waiting& one : waiting_) {
+    for (auto& [name, one] : waiting_) {
       if (one.extension_ms != 0) one.until_ms = std::max(one.until_ms, now_ms + std::exchange(one.extension_ms, 0));
     }
   }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <functional>
-#include <list>
 #include <map>
 #include <unordered_map>
 
@@ -71,7 +70,7 @@ class Followers {
   void set_voters(std::vector<Voters> sets);
   bool is_met(const Need& need);
   // Calls `done` once, perhaps at once. kTimedOut at the first expire() from `until_ms` on; else the error of close().
-  void wait(Need need, int64_t until_ms, Done done);
+  void wait(const Need& need, int64_t until_ms, Done done);
   // A part of a large record has been sent. The waits for that database begin their timeout anew, and the replica gets
   // time to check and log the whole record.
   void progressed(const std::string& name, uint64_t record_bytes);
@@ -104,8 +103,9 @@ class Followers {
 
   bool has(NodeId node, const Need& need) const REQUIRES(mutex_);
   bool is_met_locked(const Need& need) const REQUIRES(mutex_);
-  // Ends the waits for which `ends` holds.
-  void end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends);
+  // Ends the waits for which `ends` holds: those of one database, or all.
+  void end_waits(const Status& status, const std::function<bool(const Waiting&)>& ends,
+                 const std::string* name = nullptr);
   void end_met_waits();
 
   const NodeId self_;
@@ -115,7 +115,7 @@ class Followers {
   std::map<std::string, TxId> received_by_departed_ GUARDED_BY(mutex_);
   bool has_had_any_ GUARDED_BY(mutex_) = false;
   std::vector<Voters> voters_ GUARDED_BY(mutex_);
-  std::list<Waiting> waiting_ GUARDED_BY(mutex_);  // commits, and rounds of the output gate
+  std::multimap<std::string, Waiting> waiting_ GUARDED_BY(mutex_);  // commits and the output gate's rounds, by name
   Status is_open_ GUARDED_BY(mutex_);
 };
 

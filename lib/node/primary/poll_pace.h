@@ -4,13 +4,14 @@
 // costs a timer's interrupt, and wakes the loop and every replica for one transaction. So captures are limited by a
 // token bucket. Up to one in kBatchUs, and kBurst at once, follow each other with short pauses. Faster commits are
 // captured in batches, kBatchUs apart. The longer such a stream lasts, the longer are its batches; and longer still
-// while no replica waits for them.
+// while no replica waits for them. A writer that syncs its next commit already is such a stream, however slow its disk.
 //
 // It reads no clock. Thread rule: one thread.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 namespace litefs {
 
@@ -33,7 +34,7 @@ class PollPace {
     batches_ = is_awaited && pause_us > kShortUs ? batches_ + 1 : 0;
     const int64_t longer_us = std::min(batches_ / kBatchesOfOneLength * kBatchUs, kLongBatchUs - kBatchUs);
     full_at_us_ += longer_us;
-    return pause_us + longer_us;
+    return std::max(pause_us + longer_us, std::exchange(is_held_, false) ? kLongBatchUs : 0);
   }
   // The pause after a poll that found nothing.
   int64_t after_nothing() {
@@ -44,8 +45,11 @@ class PollPace {
   void woken() { pause_us_ = kShortUs; }
   // The next kBurst captures have short pauses.
   void refill() { full_at_us_ = 0; }
+  // The pause after this capture collects a long batch.
+  void hold() { is_held_ = true; }
 
  private:
+  bool is_held_ = false;
   int64_t pause_us_ = kShortUs;
   int64_t batches_ = 0;     // in a row
   int64_t full_at_us_ = 0;  // when the bucket is full again, without further captures

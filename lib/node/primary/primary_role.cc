@@ -54,9 +54,11 @@ bool PrimaryRole::is_primary(std::string* primary_url) {
 }
 
 std::vector<PrimaryDatabase> PrimaryRole::databases() {
+  const std::vector<std::shared_ptr<Database>> all = store_.all();
   std::vector<PrimaryDatabase> databases;
-  for (const std::shared_ptr<Database>& database : store_.all()) {
-    if (std::optional<PrimaryDatabase> known = describe(database->info())) databases.push_back(*known);
+  databases.reserve(all.size());
+  for (const std::shared_ptr<Database>& database : all) {
+    if (std::optional<PrimaryDatabase> known = describe(database->info())) databases.push_back(std::move(*known));
   }
   return databases;
 }

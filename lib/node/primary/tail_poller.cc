@@ -200,6 +200,7 @@ bool TailPoller::poll(Followed& followed) {
     followed.failing = false;
     if (polled.value() && !followed.database->wal().may_batch()) pace_.refill();
     if (polled.value()) is_awaited_ = followed.database->wal().has_followers();
+    if (polled.value() && followed.database->wal().is_syncing() && followed.database->wal().may_batch()) pace_.hold();
     return polled.value();
   }
   followed.not_before_ns = clock_.monotonic_ns() + kAfterFailureNs;

@@ -113,8 +113,11 @@ void ApplyQueue::flush() {
   if (defers) apply_soon();
   const std::optional<TxId> commit = defers && commit_ ? TxId() : commit_;
   load.commit = commit.value_or(defers ? TxId() : logged_);
+  // Each database gets a COMMIT at the beginning of a session, and may go on resting.
+  const std::optional<Position> at_rest = records->empty() ? position_at_rest() : std::nullopt;
+  if (at_rest && at_rest->txid >= std::max(load.commit, load.durable))
+    return load.durable.value != 0 ? pass(load) : void();
   run(load, [records, load, commit, defers_all = defers && !commit](Database& database) -> Status {
-    // Each database gets a COMMIT at the beginning of a session, and may go on resting.
     const bool is_applied = records->empty() && database.position().txid >= load.commit;
     const Status applied = is_applied ? Status() : database.records().apply(*records, commit, defers_all);
     // The log takes records also while an application has borrowed the write lock.
@@ -144,6 +147,7 @@ void ApplyQueue::apply_deferred() {
 void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {
   CHECK(database_ && strand_);
   load.start = start_;
+  ++jobs_;
   listener_.queued(load);
   strand_->post([this, database = database_, broken = broken_, load, job = std::move(job)] {
     std::optional<Status> done;
@@ -152,14 +156,34 @@ void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {
       if (done->ok()) done = job(*database);
       if (!done->ok() && load.brings_data) *broken = true;
     }
-    threads_.loop.post([this, load, done] { listener_.finished(*this, load, done); });
+    threads_.loop.post([this, load, done] {
+      --jobs_;
+      listener_.finished(*this, load, done);
+    });
   });
+}
+
+std::optional<Position> ApplyQueue::position_at_rest() const {
+  if (jobs_ != 0 || is_broken() || !database_ || !database_->is_resting() || !database_->is_replica()) return {};
+  const DatabaseInfo info = database_->info();
+  // The second look excludes a reopening whose position the first one has missed.
+  const bool is_at_rest =
+      info.state == DatabaseState::kReady && info.position == info.received && database_->is_resting();
+  return is_at_rest ? std::optional(info.position) : std::nullopt;
+}
+
+void ApplyQueue::pass(Load load) {
+  CHECK_EQ(jobs_, 0U);
+  load.start = start_;
+  listener_.queued(load);
+  listener_.finished(*this, load, Status());
 }
 
 void ApplyQueue::end_stream() {
   partial_ = Bytes();
   large_ = false;
   if (!commit_) apply_deferred();
+  if (jobs_ == 0 && !is_broken() && database_->is_resting()) return;
   strand_->post([database = database_, broken = broken_] {
     *broken ? database->snapshot().abort() : database->snapshot().suspend();
     *broken ? database->records().abort_large() : database->records().suspend_large();

@@ -84,6 +84,10 @@ class ApplyQueue {
   // Passes the gathered records on to a worker.
   void flush();
   void run(Load load, std::function<Status(Database&)> job);
+  // The position of an evicted database that no job is about to change. All that it has is applied and synced.
+  std::optional<Position> position_at_rest() const;
+  // Tells the listener at once of a job that would have nothing to do. Only at rest, as it would overtake other jobs.
+  void pass(Load load);
   // The stream has ended. What has come of a large record or a copy is kept for the next one, unless a job has failed.
   void end_stream();
 
@@ -105,6 +109,7 @@ class ApplyQueue {
   const Pace pace_;
   std::shared_ptr<Database> database_;
   std::shared_ptr<Strand> strand_;
+  size_t jobs_ = 0;  // of run(), that have not finished
   Start start_;
   std::vector<Bytes> records_;  // whole ones
   size_t bytes_ = 0;            // in records_

@@ -4,8 +4,8 @@
 // Thread rule: the loop's thread.
 #pragma once
 
-#include <map>
 #include <string>
+#include <unordered_map>
 
 #include "db/state/status_board.h"
 #include "repl/wire.h"
@@ -53,7 +53,7 @@ class CatchUp {
     TxId txid;
     bool is_confirmed = false;
   };
-  std::map<std::string, Wanted> wanted_;
+  std::unordered_map<std::string, Wanted> wanted_;
   bool is_listed_ = false;
   bool has_skipped_ = false;
   bool is_taken_ = false;

@@ -1,5 +1,7 @@
 #include "node/replica/database_receiver.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -233,6 +235,8 @@ void DatabaseReceiver::database_started(const DatabaseStart& start) {
       database.snapshot().discard_partial();
       return database.divergence().archive_and_remove("the primary does not have it");
     });
+  } else if (start.how == wire::DatabaseHow::kContinue && queue.position_at_rest() == incoming.told) {
+    queue.pass({.through = incoming.told.txid, .brings_data = true, .confirms = true, .durable = incoming.told.txid});
   } else if (start.how == wire::DatabaseHow::kContinue) {
     queue.run({.brings_data = true, .confirms = true},
               [told = incoming.told](Database& database) { return stands_at(database, told); });
@@ -241,8 +245,12 @@ void DatabaseReceiver::database_started(const DatabaseStart& start) {
 }
 
 void DatabaseReceiver::permissions(const std::string& name, const Permissions& permissions) {
-  ApplyQueue& queue = incoming(name).queue;
+  Incoming& incoming = this->incoming(name);
+  ApplyQueue& queue = incoming.queue;
   if (!queue.database()) return;
+  // A read-only database is writable while it is being made, and so is looked at again.
+  const bool is_known = std::exchange(incoming.permissions, permissions) == permissions && (permissions.mode & S_IWUSR);
+  if (is_known && queue.database()->is_resting()) return;
   queue.flush();
   // Not by run(): that this has worked does not say that the database can take what comes.
   queue.strand()->post([database = queue.database(), permissions] { database->take_permissions(permissions); });
@@ -263,8 +271,7 @@ void DatabaseReceiver::primary_position(const std::string& name, const Position&
 }
 
 void DatabaseReceiver::end_of_read() {
-  for (ApplyQueue* queue : to_flush_) queue->flush();
-  to_flush_.clear();
+  for (ApplyQueue* queue : std::exchange(to_flush_, {})) queue->flush();
 }
 
 void DatabaseReceiver::snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) {

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "node/replica/apply_retry.h"
@@ -79,6 +80,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
     DatabaseId id{};
     wire::SnapshotReason reason = wire::SnapshotReason::kNew;  // of its present start
     Position told{};           // where this node said that it stands, when the primary decided what to send
+    std::optional<Permissions> permissions{};  // as the primary has last told them
     bool is_replaced = false;  // by a copy, of which Observers::replaced has not told
     bool is_showing = false;   // such a job waits
   };
@@ -103,7 +105,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   Log log_;
   RepeatLog repeats_;
   const ApplyRetry::Context retry_context_;
-  std::map<std::string, Incoming> incoming_;
+  std::unordered_map<std::string, Incoming> incoming_;
   std::vector<ApplyQueue*> to_flush_;
   size_t jobs_ = 0;
   int64_t moved_ms_ = 0;

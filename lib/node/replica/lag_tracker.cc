@@ -43,8 +43,8 @@ void LagTracker::look() {
   const int64_t unheard_ms = session ? session->unheard_ms() : 0;
   const std::optional<int64_t> source_lag_ms = session ? session->source_state().lag_ms : std::nullopt;
   has_all_ = source_lag_ms && session->has_begun_all();
-  if (session && !source_lag_ms) return;
-  if (session) heard_ms_ = looked_ms_ - *source_lag_ms - (unheard_ms > 2 * kHeartbeatMs ? unheard_ms : 0);
+  if (!source_lag_ms) return;
+  heard_ms_ = looked_ms_ - *source_lag_ms - (unheard_ms > 2 * kHeartbeatMs ? unheard_ms : 0);
   for (auto it = to_look_at_.begin(); it != to_look_at_.end();) {
     Tracked& tracked = **it;
     const std::optional<ReplicaLag> behind = tracked.queue->is_broken() ? std::nullopt : lag(tracked.queue->name());

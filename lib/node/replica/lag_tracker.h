@@ -9,10 +9,10 @@
 #pragma once
 
 #include <algorithm>
-#include <map>
 #include <optional>
-#include <set>
 #include <string>
+#include <unordered_map>
+#include <unordered_set>
 
 #include "env/clock.h"
 #include "node/authority/ranking.h"
@@ -69,8 +69,8 @@ class LagTracker {
 
   const ReplicaSource& source_;
   Clock& clock_;
-  std::map<std::string, Tracked> databases_;
-  std::set<Tracked*> to_look_at_;  // of which it is not known that they have everything
+  std::unordered_map<std::string, Tracked> databases_;
+  std::unordered_set<Tracked*> to_look_at_;  // of which it is not known that they have everything
   int64_t looked_ms_ = 0;          // by the monotonic clock, as the next ones
   int64_t heard_ms_ = 0;           // of the primary, at the last look
   std::optional<int64_t> had_all_ms_;

@@ -13,12 +13,13 @@ from support.node import CREATE, ROWS, WAL, insert
 
 from .processes import promote, stop
 from .table import (act, alone, with_chosen_files, with_confirmation, with_databases_apart, with_forwarding, with_lease,
-                    with_peers, with_serve)
+                    with_own_files, with_peers, with_serve)
 
 MAINTENANCE = {"vacuum": ["VACUUM"], "checkpoint": ["PRAGMA wal_checkpoint(TRUNCATE)"], "wal": [WAL],
                "rollback-journal": ["PRAGMA journal_mode=DELETE"],
                "bulk": ["CREATE TABLE IF NOT EXISTS bulk AS SELECT randomblob(200000)", "DROP TABLE bulk"]}
 
+BULK_TABLE, BULK_BYTES = "CREATE TABLE IF NOT EXISTS bulk(x)", 3_000_000  # more than a replica takes in one piece
 ACCOUNTS = ["CREATE TABLE IF NOT EXISTS accounts(id INTEGER PRIMARY KEY, balance)",
             "CREATE TABLE IF NOT EXISTS transfers(x)", "INSERT OR IGNORE INTO accounts VALUES(-1, 0), (1, 0)"]
 
@@ -57,6 +58,27 @@ def transfer(site):
                                      if node is not unconfirmed and (row := each.result()))
     site.settle()
     site.check_accounts()
+
+
+@act(with_confirmation, with_own_files, with_peers, weight=0)
+def bulk_load(site):
+    """Several programs commit small rows beside another tenant's large transaction, and then the primary is killed."""
+    site.settle()
+    primary = site.until("there is a primary", site.primary)
+    site.until("a tenant is made", lambda: primary.query(WAL, BULK_TABLE, mode="rwc", name="bulk.db") is not None)
+    rows = [site.model.new_row() for _ in range(4)]
+    with concurrent.futures.ThreadPoolExecutor(len(rows) + 1) as pool:
+        load = pool.submit(primary.query, f"INSERT INTO bulk VALUES(randomblob({BULK_BYTES}))", name="bulk.db")
+        writes = {row: pool.submit(primary.query, ".timeout 3000", insert(row)) for row in rows}
+    written = {row for row, write in writes.items() if write.result() is not None}
+    is_confirmed = site.confirms(primary, written)
+    primary.halt(signal.SIGKILL)
+    if is_confirmed and site.lease != "static":
+        site.model.replicated.update(written)
+    site.settle()
+    for node in site.nodes if is_confirmed and load.result() is not None else ():
+        site.until("a confirmed load is on every node",
+                   lambda node=node: node.query("SELECT 1 FROM bulk LIMIT 1", name="bulk.db"))
 
 
 @act(with_chosen_files, with_databases_apart, weight=4)

@@ -23,6 +23,7 @@ lease:
       {{- end }}
 durability:
   level: quorum
+  durable: true
   at: response
 {{- if .Values.backup.enabled }}
 backup:

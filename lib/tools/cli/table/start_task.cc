@@ -54,7 +54,7 @@ start: if litefs.yml is as it would write it, it only renews the credential. Wit
 A trial gets node1, node2 and node3, on ports from 20202. Each further node's proxy takes the next port, too. So
 does an application that runs on every node, which finds its port in PORT.
 
-A cluster gets the durability quorum, so that a failover loses no confirmed write. With COMMAND the proxy's
+A cluster gets a durable quorum, so that no failover or power cut loses a confirmed write. With COMMAND the proxy's
 responses wait for that, and without -mount each machine gets the unit litefs-app.service. Without COMMAND the
 commits wait, and 'litefs serve' refuses writers that 'litefs run' has not started.
 

@@ -1,0 +1,38 @@
+// What waits in the output gate (output_gate.h). Thread rule: plain values.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "base/result.h"
+
+namespace litefs {
+
+// The node's role at some moment.
+struct RoleStamp {
+  uint64_t terms = 0;  // how often it has become the primary
+  bool is_primary = false;
+  bool is_ahead = false;  // it is no primary any more, and its files may show commits that only it has
+
+  // The one term that may confirm what an application has done since then: the present one, or else the next.
+  uint64_t last_term() const { return terms + (is_primary ? 0 : 1); }
+};
+
+struct OutputScope {
+  bool operator==(const OutputScope&) const = default;
+
+  std::string name{};            // the one database that the node must have taken in; empty: all
+  int64_t timeout_ms = 0;        // 0: as configured
+  bool is_for_writer = false;    // OutputGate::wait_as_writer() sets it
+  bool is_for_response = false;  // else it is for work that may be older than this term, such as a job's
+};
+
+struct OutputWait {
+  RoleStamp since;
+  std::function<void(const Status&)> done;
+  OutputScope scope;
+  size_t coming = 0;  // further waits that are expected soon
+};
+
+}  // namespace litefs
