@@ -58,6 +58,7 @@ void DatabaseCatalog::wake_database(const std::shared_ptr<Database>& database,
 }
 
 Status DatabaseCatalog::follow_file(const std::string& name, bool is_patient) {
+  parts_.databases.promote_now(name);
   std::shared_ptr<Database> database = parts_.store.find(name);
   if (!database) {
     if (!parts_.databases.is_primary()) return Error(ErrorCode::kReadOnly, "it was made on a replica");
@@ -156,6 +157,7 @@ bool DatabaseCatalog::is_broken(Database& database) const {
 Status DatabaseCatalog::may_import(const std::string& name) {
   TRY(check_database_name(name));
   if (!parts_.databases.is_primary()) return not_the_primary("import");
+  parts_.databases.promote_now(name);
   if (!parts_.options.program.serve.choice.takes(name))
     return Error(ErrorCode::kInvalid, "'" + name + "' is left out by serve.databases or serve.exclude");
   if (parts_.store.is_foreign(name)) {

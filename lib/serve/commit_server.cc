@@ -122,34 +122,12 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
     return {};
   }
   node_.promote_now(name);
-  if (request.kind == Kind::kWriter) {
-    send_answer(*call, {.is_accepted = node_.is_primary() ? 1u : 0u});
-    return {};
-  }
   if (request.kind == Kind::kClosed) {
     finish_close(call, name);
     return {};
   }
   TRY(check_database_name(name));
-  if (request.kind == Kind::kMayLeaveWal || request.kind == Kind::kMayLockOut) {
-    const bool lends = is_mounted_ || would_lend(name, request);
-    send_answer(*call, {.is_accepted = lends ? 1u : 0u, .free_until_ms = is_mounted_ ? INT64_MAX : 0});
-    return {};
-  }
-  if (request.kind == Kind::kCheckpoint) {
-    lend_for_checkpoint(call, name);
-    return {};
-  }
-  // Such a connection may only be closing, so it gets no error.
-  if (request.kind == Kind::kJournal && (is_mounted_ || !may_lend(name))) {
-    send_answer(*call, {});
-    return {};
-  }
-  // A replica's mount lends its lock with the HALT lock, or not at all.
-  if (request.kind == Kind::kExclusive && is_mounted_ && node_.forwarding().forwards()) {
-    send_answer(*call, {});
-    return {};
-  }
+  if (answers_about_lock(call, request, name)) return {};
   const bool is_frame = request.kind == Kind::kFrame, begins = request.kind == Kind::kBegin;
   const bool is_index = begins && has_open(call, name + "-shm");
   if (!is_index && !has_open(call, is_frame ? name + "-wal" : name))
@@ -186,6 +164,28 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
     return commit(call, request, name);
   }
   return {};
+}
+
+// False: the request needs a look at its file, and at the lease.
+bool CommitServer::answers_about_lock(const Call& call, const CommitRequest& request, const std::string& name) {
+  using Kind = CommitRequest::Kind;
+  // Such a connection may only be closing, so it gets no error.
+  const bool keeps_wal = request.kind == Kind::kJournal && (is_mounted_ || !may_lend(name));
+  // A replica's mount lends its lock with the HALT lock, or not at all.
+  const bool keeps_lock = request.kind == Kind::kExclusive && is_mounted_ && node_.forwarding().forwards();
+  if (request.kind == Kind::kWriter) {
+    send_answer(*call, {.is_accepted = node_.is_primary() ? 1u : 0u});
+  } else if (request.kind == Kind::kMayLeaveWal || request.kind == Kind::kMayLockOut) {
+    const bool lends = is_mounted_ || would_lend(name, request);
+    send_answer(*call, {.is_accepted = lends ? 1u : 0u, .free_until_ms = is_mounted_ ? INT64_MAX : 0});
+  } else if (request.kind == Kind::kCheckpoint) {
+    lend_for_checkpoint(call, name);
+  } else if (keeps_wal || keeps_lock) {
+    send_answer(*call, {});
+  } else {
+    return false;
+  }
+  return true;
 }
 
 bool CommitServer::has_open(const Call& call, const std::string& file) {

@@ -74,7 +74,7 @@ void FileFollower::stop() {
 void FileFollower::look_at(const std::string& name) {
   MutexLock lock(mutex_);
   const Runtime::TimePoint now = env_.runtime.now();
-  const auto [entry, is_new] = pending_.try_emplace(name, Pending{.first = now, .due = now});
+  const auto [entry, is_new] = pending_.try_emplace(name, Pending{.first = now, .due = now, .answered = flushes_});
   if (is_new) set_due(name, entry->second, now);
   // One that has failed has its time. Its own start may have caused this call.
   if (entry->second.is_running) entry->second.is_asked_again = true;
@@ -115,25 +115,30 @@ void FileFollower::set_due(const std::string& name, Pending& pending, Runtime::T
   changed_.notify_one();
 }
 
-void FileFollower::flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance) {
+uint64_t FileFollower::flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance) {
   MutexLock lock(mutex_);
   if (is_last_chance && !retries_until_) retries_until_ = env_.runtime.now() + kPatientFor;
   // A single file goes ahead of the others, which may be thousands.
   const Runtime::TimePoint due = name.empty() ? env_.runtime.now() : Runtime::TimePoint();
   auto [next, end] = name.empty() ? std::pair(pending_.begin(), pending_.end()) : pending_.equal_range(name);
+  const uint64_t flush = ++flushes_;
+  std::vector<std::string> awaited;
   for (; next != end; ++next) {
     auto& [each, pending] = *next;
     if (!pending.reason.empty() && !is_last_chance) continue;
-    const bool was_awaited = std::exchange(pending.is_awaited, true);
-    if (!was_awaited) ++awaited_;
-    if (!pending.is_running && (!was_awaited || !name.empty())) set_due(each, pending, due);
+    if (!pending.is_running && (!pending.is_awaited() || !name.empty())) set_due(each, pending, due);
+    pending.awaited_by = flush;
+    awaited.push_back(each);
   }
-  const auto is_awaited = [&]() REQUIRES(mutex_) {
-    const auto found = pending_.find(name);
-    return name.empty() ? awaited_ != 0 : found != pending_.end() && found->second.is_awaited;
-  };
-  while (is_awaited() && !is_stopping_ && env_.runtime.wait_until(looked_, mutex_, deadline)) {
+  while (!awaited.empty() && !is_stopping_) {
+    const auto found = pending_.find(awaited.back());
+    if (found == pending_.end() || found->second.answered >= flush) {
+      awaited.pop_back();
+    } else if (!env_.runtime.wait_until(looked_, mutex_, deadline)) {
+      break;
+    }
   }
+  return flush;
 }
 
 bool FileFollower::is_idle() {
@@ -141,23 +146,23 @@ bool FileFollower::is_idle() {
   return pending_.empty() && blank_.empty();
 }
 
-Status FileFollower::Pending::check(const std::string& name) const {
+Status FileFollower::Pending::check(const std::string& name, uint64_t flush) const {
   if (!last_look.ok()) return last_look.error().with_context(name + " is not replicated");
-  return is_awaited ? Error(ErrorCode::kBusy, "the node is still reading " + name) : Status();
+  return answered < flush ? Error(ErrorCode::kBusy, "the node is still reading " + name) : Status();
 }
 
-Status FileFollower::check_followed(const std::string& name) {
+Status FileFollower::check_followed(const std::string& name, uint64_t flush) {
   MutexLock lock(mutex_);
   auto [next, end] = name.empty() ? std::pair(pending_.begin(), pending_.end()) : pending_.equal_range(name);
-  for (; next != end; ++next) TRY(next->second.check(next->first));
+  for (; next != end; ++next) TRY(next->second.check(next->first, flush));
   return {};
 }
 
-Result<std::map<std::string, Error>> FileFollower::failed_looks() {
+Result<std::map<std::string, Error>> FileFollower::failed_looks(uint64_t flush) {
   MutexLock lock(mutex_);
   std::map<std::string, Error> failed;
   for (const auto& [name, pending] : pending_) {
-    const Status followed = pending.check(name);
+    const Status followed = pending.check(name, flush);
     if (followed.ok()) continue;
     if (pending.last_look.ok()) return followed.error();
     failed.emplace(name, followed.error());
@@ -179,6 +184,7 @@ void FileFollower::run() {
     std::string name;
     bool is_patient = false;
     bool is_awaited = false;
+    uint64_t flush = 0;  // the last one before this look
     {
       MutexLock lock(mutex_);
       while (!is_stopping_ && (queue_.empty() || env_.runtime.now() < queue_.begin()->first)) {
@@ -193,14 +199,15 @@ void FileFollower::run() {
       Pending& pending = pending_.at(name);
       CHECK(!pending.is_running);  // one thread at a time starts a file
       pending.is_running = true;
-      is_awaited = pending.is_awaited;
+      is_awaited = pending.is_awaited();
+      flush = flushes_;
       is_patient = !is_awaited && !node_.is_stopping() && env_.runtime.now() < pending.first + kPatientFor;
     }
-    finish(name, look(name, is_patient), is_awaited);
+    finish(name, look(name, is_patient), flush, is_awaited);
   }
 }
 
-void FileFollower::finish(const std::string& name, const Status& looked, bool was_awaited) {
+void FileFollower::finish(const std::string& name, const Status& looked, uint64_t flush, bool was_awaited) {
   const Runtime::TimePoint now = env_.runtime.now();
   {
     MutexLock lock(mutex_);
@@ -210,12 +217,8 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
     const bool is_asked_again = std::exchange(pending.is_asked_again, false);
     const bool is_done = looked.ok() && !is_asked_again;
     const bool is_retried = was_awaited && !looked.ok() && retries_until_ && now < *retries_until_;
-    if (pending.is_awaited && !is_retried && (was_awaited || is_done)) {
-      pending.is_awaited = false;
-      CHECK_GT(awaited_, 0u);
-      --awaited_;
-      looked_.notify_all();
-    }
+    if (pending.is_awaited()) looked_.notify_all();
+    if (!is_retried) pending.answered = flush;
     if (is_done) {
       pending_.erase(name);
       return;
@@ -226,7 +229,7 @@ void FileFollower::finish(const std::string& name, const Status& looked, bool wa
     }
     const bool is_overdue = now >= pending.first + kPatientFor + kLookAgainSoon;
     const auto pause = is_overdue && !is_retried ? kLookAgainLater : kLookAgainSoon;
-    set_due(name, pending, looked.ok() || (pending.is_awaited && !is_retried) ? now : now + pause);
+    set_due(name, pending, looked.ok() || (pending.is_awaited() && !is_retried) ? now : now + pause);
     if (looked.ok() || !is_overdue || !std::exchange(pending.reason, looked.error().message()).empty()) return;
   }
   env_.log.error("a database is not replicated").kv("database", name).error(looked.error());

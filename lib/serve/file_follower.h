@@ -34,14 +34,14 @@ class FileFollower {
   void look_at_blank_files();
   // Looks at once at this file if it is noted, or at all if the name is empty, and waits for that until the deadline. A
   // file that is reported as not replicated is left out, but for a primary's last chance: then each file is tried again
-  // and again for a moment.
-  void flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance);
+  // and again for a moment. Answers the flush's number.
+  uint64_t flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance);
   // Whether no file waits for a look, is unreplicated, or may become a database without an event.
   bool is_idle();
   // After a flush: an error if the look at this file has failed or has not ended; at any, if the name is empty.
-  Status check_followed(const std::string& name);
+  Status check_followed(const std::string& name, uint64_t flush);
   // After a flush: the files whose last look has failed. An error if the look at another one has not ended.
-  Result<std::map<std::string, Error>> failed_looks();
+  Result<std::map<std::string, Error>> failed_looks(uint64_t flush);
   std::map<std::string, std::string> unreplicated();
 
  private:
@@ -50,15 +50,17 @@ class FileFollower {
     Runtime::TimePoint due;
     bool is_running = false;
     bool is_asked_again = false;  // while it was running
-    bool is_awaited = false;      // by a flush
+    uint64_t awaited_by = 0;      // the last flush that has asked for a look
+    uint64_t answered = 0;        // the last flush that need not wait: it is older than a look that has ended
     std::string reason{};         // empty until it is reported
     Status last_look{};
 
-    Status check(const std::string& name) const;
+    bool is_awaited() const { return awaited_by > answered; }
+    Status check(const std::string& name, uint64_t flush) const;
   };
   void run();
   void set_due(const std::string& name, Pending& pending, Runtime::TimePoint due) REQUIRES(mutex_);
-  void finish(const std::string& name, const Status& looked, bool was_awaited);
+  void finish(const std::string& name, const Status& looked, uint64_t flush, bool was_awaited);
   Status look(const std::string& name, bool is_patient);
   // An error: it is a database, or seems to be one, and cannot be replicated.
   Result<bool> has_database_file(const std::string& name);
@@ -77,7 +79,7 @@ class FileFollower {
   std::map<std::string, Pending> pending_ GUARDED_BY(mutex_);
   std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // those that are not running
   std::set<std::string> blank_ GUARDED_BY(mutex_);                                 // at their last look
-  size_t awaited_ GUARDED_BY(mutex_) = 0;
+  uint64_t flushes_ GUARDED_BY(mutex_) = 0;
   std::optional<Runtime::TimePoint> retries_until_ GUARDED_BY(mutex_);  // set by the first flush of a last chance
   bool is_stopping_ GUARDED_BY(mutex_) = false;
   std::vector<std::unique_ptr<Thread>> threads_;

@@ -108,25 +108,25 @@ Result<std::unique_ptr<LockClient>> PlainFrontEnd::lock_client(const std::string
 }
 
 Status PlainFrontEnd::catch_up_with(const std::string& name) {
-  TRY(flush(name));
-  return is_following_ ? follower_.check_followed(name) : Status();
+  const uint64_t flushed = TRY(flush(name));
+  return is_following_ ? follower_.check_followed(name, flushed) : Status();
 }
 
 Result<std::map<std::string, Error>> PlainFrontEnd::catch_up_with_readable() {
-  TRY(flush(""));
-  return follower_.failed_looks();
+  return follower_.failed_looks(TRY(flush("")));
 }
 
-// Waits until the follower has looked at this file, or at all, if they have changed by now.
-Status PlainFrontEnd::flush(const std::string& name) {
-  if (!is_following_) return {};
+// Waits until the follower has looked at this file, or at all, if they have changed by now. Answers as
+// FileFollower::flush() does.
+Result<uint64_t> PlainFrontEnd::flush(const std::string& name) {
+  if (!is_following_) return uint64_t{0};
   const Runtime::TimePoint deadline =
       node_.environment().runtime.now() + (node_.is_stopping() ? kCatchUpAtStopMax : kCatchUpMax);
   const bool has_all_events = watcher_->flush(deadline);
   follower_.look_at_blank_files();
-  follower_.flush(name, deadline, node_.is_stopping() && node_.is_primary());
+  const uint64_t flushed = follower_.flush(name, deadline, node_.is_stopping() && node_.is_primary());
   if (!has_all_events) return Error(ErrorCode::kBusy, "the node is still looking through its directory");
-  return {};
+  return flushed;
 }
 
 // Applications may open the files and commit at any time, also after the node has stopped.

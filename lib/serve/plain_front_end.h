@@ -30,7 +30,7 @@ class PlainFrontEnd final : private FrontEnd {
   explicit PlainFrontEnd(Node& node);
   void follow(const std::shared_ptr<Database>& database);
   void schedule_steps(const std::string& name);
-  Status flush(const std::string& name);
+  Result<uint64_t> flush(const std::string& name);
 
   // FrontEnd
   Result<std::unique_ptr<LockClient>> lock_client(const std::string& name) override;

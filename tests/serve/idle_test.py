@@ -47,13 +47,16 @@ class Idle(ServeCase):
     def test_so_does_one_that_does_not_wait(self):
         self.check(*self.fail_over(at="response"))
 
-    def test_an_idle_database_can_be_removed_or_replaced_at_once(self):
+    def test_an_idle_database_can_be_removed_replaced_or_overwritten_at_once(self):
+        """The last names are promoted last, so these changes mostly come before that. Either order must work."""
         other = self.plain_file(WAL, CREATE, insert(7))
         primary, replica = self.fail_over(at="response")
         (primary.mount / NAMES[-2]).unlink()
+        shutil.copyfile(other, primary.mount / NAMES[-4])
         other.rename(primary.mount / NAMES[-3])
         self.succeeds(primary, "sync")
-        replica.until_rows([7], NAMES[-3])
+        for name in NAMES[-4:-2]:
+            replica.until_rows([7], name)
         until(lambda: not (replica.mount / NAMES[-2]).exists())
         self.assertEqual((primary.lost(), replica.lost()), ([], []))
 

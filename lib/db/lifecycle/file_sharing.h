@@ -51,7 +51,7 @@ class FileSharing {
   // `watches`: false ends the watch, which slows transactions a little.
   virtual Use probe_use(bool /*watches*/) { return Use::kNoConnection; }
   // Prepares an evicted database for its other role, without opening it. False: it has to be opened.
-  virtual bool change_role_evicted(bool /*may_be_gone*/) REQUIRES(capture_mutex) { return false; }
+  virtual bool change_role_evicted(bool /*may_be_changed*/) REQUIRES(capture_mutex) { return false; }
   virtual Status prepare_demotion() REQUIRES(capture_mutex) { return {}; }
   // Of an open database: drains or finishes, syncs the log, and records a clean stop.
   virtual Status stop() REQUIRES(capture_mutex);

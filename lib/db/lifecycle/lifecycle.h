@@ -37,8 +37,8 @@ class Lifecycle {
   // ---- changes of role ----
 
   // Makes a replica's database a primary's, while applications go on using it (db/lifecycle/promotion.h). One that is
-  // not started is left alone. Idempotent. kBusy: call again. `is_late`: the node takes writes already, so an
-  // evicted file that is gone has been deleted on a primary.
+  // not started is left alone. Idempotent. kBusy: call again. `is_late`: the node takes writes already, so a
+  // change to an evicted file has been made on a primary.
   Status become_primary(Epoch epoch, bool is_late = false);
   // Where a primary's database is at a position of epoch 0, records an empty transaction. That epoch marks a state that
   // no primary has had, and a node that holds one does not count in an election (node/cluster/survey.cc).

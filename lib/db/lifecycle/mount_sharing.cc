@@ -35,6 +35,8 @@ bool MountSharing::evict() {
 bool MountSharing::begin_evicted(bool replica) {
   // A replica's WAL is looked at when the rest ends.
   if (!is_settled() || !is_as_left(replica, replica)) return false;
+  // An evicted database counts as synced, and a killed node may have left commits that no application has synced.
+  if (state_.control().clean_unsynced && !(state_.log().open_files().ok() && state_.log().sync().ok())) return false;
   take_role_evicted(replica);
   return true;
 }

@@ -425,10 +425,10 @@ Status PlainSharing::reopen() {
   return restart({.epoch = state_.start_epoch, .is_patient = true}, parking_.change());
 }
 
-bool PlainSharing::change_role_evicted(bool may_be_gone) {
+bool PlainSharing::change_role_evicted(bool may_be_changed) {
   const DatabaseInfo info = state_.status.info();
   if (!state_.life.is_evicted() || info.state != DatabaseState::kReady || info.diverged) return false;
-  if (!parking_.change_role(may_be_gone)) return false;
+  if (!parking_.change_role(may_be_changed)) return false;
   parts_.wal.note_application_sync();
   state_.commit_through = TxId();
   return true;

@@ -29,7 +29,7 @@ class PlainSharing final : public FileSharing {
   Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) override;
   Use probe_use(bool watches) override;
   // Afterwards the database is pinned, or not started, or a replica's already.
-  bool change_role_evicted(bool may_be_gone) REQUIRES(capture_mutex) override;
+  bool change_role_evicted(bool may_be_changed) REQUIRES(capture_mutex) override;
   Status prepare_demotion() REQUIRES(capture_mutex) override;
   Status stop() REQUIRES(capture_mutex) override;
   bool evict() REQUIRES(capture_mutex) override;

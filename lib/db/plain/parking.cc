@@ -119,16 +119,16 @@ bool Parking::begin_unopened(bool as_replica) {
 }
 
 // Control names a primary before applications can write, and a replica only when they cannot any more.
-bool Parking::change_role(bool may_be_gone) {
+bool Parking::change_role(bool may_be_changed) {
   if (!locks_ || !state_.control().wal_in_file) return false;
-  Result<std::unique_ptr<Mapping>> locked = std::unique_ptr<Mapping>();
-  if (!env_.plain->bars_writers(paths_.name())) locked = lock_for_other_role();
+  const Result<FileChange> change =
+      may_be_changed ? find_file_change(env_.files, paths_.database(), locks_->database) : FileChange::kNone;
+  const bool is_changed = change.ok() && change.value() != FileChange::kNone;
+  if (!is_changed && env_.plain->bars_writers(paths_.name())) return false;
+  Result<std::unique_ptr<Mapping>> locked = lock_for_other_role(is_changed);
   change_ = FileChange::kNone;
   const bool is_locked = locked.ok() && locked.value();
-  if (!is_locked) {
-    const Result<FileChange> change = find_file_change(env_.files, paths_.database(), locks_->database);
-    if (!may_be_gone || !change.ok() || change.value() != FileChange::kRemoved) return false;
-  }
+  if (!is_locked && !is_changed) return false;
   const Status noted = state_.change_evicted([this]() NO_THREAD_SAFETY_ANALYSIS {
     // As in Demotion::become_replica().
     if (!state_.life.is_replica()) return replica_.shown() ? replica_.go_on_showing() : replica_.take_shown(false);
@@ -142,12 +142,12 @@ bool Parking::change_role(bool may_be_gone) {
 }
 
 // Null: the files are not as they were parked, or their permissions have to be put right.
-Result<std::unique_ptr<Mapping>> Parking::lock_for_other_role() {
+Result<std::unique_ptr<Mapping>> Parking::lock_for_other_role(bool is_changed) {
   const bool is_demotion = !state_.life.is_replica();
   const std::unique_ptr<File> shm = TRY(env_.files.open(paths_.shm(), OpenMode::kReadWrite));
   if (is_demotion) TRY(shm->try_lock(kWalWriteLock, 1, LockKind::kExclusive));
   const FileInfo opened = TRY(shm->info());
-  const bool is_as_parked = opened.is_same_file(locks_->shm) && !TRY(are_files_changed()) &&
+  const bool is_as_parked = opened.is_same_file(locks_->shm) && (is_changed || !TRY(are_files_changed())) &&
                             (!is_demotion || TRY(has_noted_wal())) && !state_.control().sums_in_doubt;
   const std::optional<Permissions> wanted = state_.status.info().permissions;
   const bool is_writable = opened.permissions() == locks_->wal.permissions() &&

@@ -32,8 +32,9 @@ class Parking {
   // not, and nothing is locked.
   bool begin_unopened(bool as_replica) REQUIRES(capture_mutex);
   // Exchanges the parked locks for those of the other role, and notes that role in control. False: the database has to
-  // be opened for that, and nothing has changed. With `may_be_gone`, a removed file changes its role without locks.
-  bool change_role(bool may_be_gone) REQUIRES(capture_mutex);
+  // be opened for that, and nothing has changed. With `may_be_changed`, a file that another program has changed or
+  // removed gets its new role first, so that the next reopening deals with it in that role.
+  bool change_role(bool may_be_changed) REQUIRES(capture_mutex);
   // Whether an application has begun a transaction since, or another program has changed the files.
   Result<bool> is_touched() REQUIRES(capture_mutex);
   // Takes the locks over again, without a gap. kDiverged: they are gone, and the database has to be started anew.
@@ -46,7 +47,7 @@ class Parking {
  private:
   class Locks;
   bool has_place() REQUIRES(capture_mutex);
-  Result<std::unique_ptr<Mapping>> lock_for_other_role() REQUIRES(capture_mutex);
+  Result<std::unique_ptr<Mapping>> lock_for_other_role(bool is_changed) REQUIRES(capture_mutex);
   Result<bool> has_noted_wal() REQUIRES(capture_mutex);
   Result<bool> are_files_changed() REQUIRES(capture_mutex);
   Status let_go() REQUIRES(capture_mutex);
