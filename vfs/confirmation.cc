@@ -33,7 +33,8 @@ int confirm_commit(VfsFile::State& database) try {
 void mark_read(VfsFile::State& database) { database.read_term = database.binding->access().last_term(); }
 
 Status confirm_read(VfsFile::State& database) try {
-  return database.binding->access().confirm_read(database.name.database, database.read_term);
+  if (!database.read_term) return {};
+  return database.binding->access().confirm_read(database.name.database, *database.read_term);
 } catch (const std::exception& error) {
   return Error(ErrorCode::kIo, error.what());
 }

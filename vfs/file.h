@@ -51,7 +51,7 @@ struct VfsFile::State {
   bool is_queued = false;          // its commits wait, so it waits for the write lock in order
   QueuedConnection queued{};
   WalRestart restart{};
-  uint64_t read_term = 0;             // a database's: NodeAccess::last_term() when its last transaction began
+  std::optional<uint64_t> read_term;  // a database's: NodeAccess::last_term() when its last transaction began
   State* connection = nullptr;        // of -wal: its database's, which SQLite closes after it; null: not known
   bool sync_told = false;             // the gate has been told of a sync of this file
   sqlite3* const* handle = nullptr;   // a database's: where SQLite keeps the connection that uses it; null: not known

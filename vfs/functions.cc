@@ -2,6 +2,7 @@
 
 #include <limits>
 #include <optional>
+#include <vector>
 
 #include "base/types.h"
 #include "embed/cancellation.h"
@@ -164,13 +165,18 @@ Status backup_sync(const Call& call) {
 
 // An error, and no answer, if it fails: a caller that ignores the answer must not take what it has read for safe.
 Status confirm(const Call& call) {
-  const auto* schema =
-      call.argument_count > 0 ? reinterpret_cast<const char*>(sqlite3_value_text(call.arguments[0])) : "main";
-  Status confirmed;
-  if (!schema || sqlite3_file_control(sqlite3_context_db_handle(call.context), schema, kControlConfirmRead,
-                                      &confirmed) != SQLITE_OK)
-    return invalid_argument("that is no schema of this connection with a database of litefs");
-  TRY(confirmed);
+  sqlite3* const db = sqlite3_context_db_handle(call.context);
+  std::vector<const char*> schemas;
+  if (call.argument_count > 0) schemas.push_back(reinterpret_cast<const char*>(sqlite3_value_text(call.arguments[0])));
+  for (int i = 0; call.argument_count == 0 && sqlite3_db_name(db, i); ++i) schemas.push_back(sqlite3_db_name(db, i));
+  bool has_any = false;
+  for (const char* schema : schemas) {
+    Status confirmed;
+    if (!schema || sqlite3_file_control(db, schema, kControlConfirmRead, &confirmed) != SQLITE_OK) continue;
+    if (!confirmed.ok()) return confirmed.error().with_context(std::string("schema '") + schema + "'");
+    has_any = true;
+  }
+  if (!has_any) return invalid_argument("that is no schema of this connection with a database of litefs");
   sqlite3_result_int(call.context, 1);
   return {};
 }

@@ -272,7 +272,12 @@ void OutputGate::begin(std::vector<OutputWait> waits) {
   Scope scope = round->waits.front().scope;
   if (scope.timeout_ms == 0) scope.timeout_ms = durability_.wanted_of(scope.name).timeout_ms;
   const Status captured = capture(scope);
-  captured.ok() ? replicate(round) : step_ended(round, captured);
+  if (!captured.ok()) return step_ended(round, captured);
+  const bool is_named = scope.is_for_response && !covers_files(scope.name, true);
+  if (!is_named || parts_.store.find(scope.name)) return replicate(round);
+  // A name that no database has may be another spelling of one that the application has written.
+  rounds_.ended(scope, round->waits.size(), false);
+  for (OutputWait& one : round->waits) wait(one.since, std::move(one.done), {.is_for_response = true});
 }
 
 void OutputGate::replicate(const std::shared_ptr<Round>& round) {

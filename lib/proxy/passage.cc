@@ -482,14 +482,9 @@ void Passage::response_part(ByteView part) {
   if (exchange_->queued_bytes() > kQueuedBytesMax) upstream_->stream().pause_reading();
 }
 
-// A name that no database has may be another spelling of one that the application has written.
 void Passage::narrow_scope(const HttpHeaders& response) {
   std::vector<std::string> names = named_databases(parts_.options.scopes, request_, response);
-  const auto is_known = [this](const std::string& name) {
-    const std::shared_ptr<Database> database = parts_.node.store().find(name);
-    return database && database->exists();
-  };
-  if (names.empty() || !std::ranges::all_of(names, is_known)) return;
+  if (names.empty()) return;
   const bool may_write = kind_ != Kind::kRead || is_tunnel_ || waiting_.stray != StrayFiles::Change::kNone;
   if (may_write && parts_.node.environment().keeper) names.emplace_back(kArchiveName);
   sent_.scope = std::move(names);

@@ -2,7 +2,10 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
+#include <numeric>
 
 #include "base/planted_bug.h"
 #include "env/birth_time.h"
@@ -242,7 +245,15 @@ Status WalPin::begin_yield(uint32_t frame, const std::function<Status()>& before
 }
 
 Status WalPin::swap_read0_for_mark(uint32_t frame, const std::function<Status()>& before) {
-  for (int i = 1; i < kWalReaders && !mark_; ++i) {
+  // The checkpoint may be sleeping until a slot is free whose mark was old, and does not read that mark again. It goes
+  // through the slots upwards, and never waits for an unused one.
+  TRY(index_->refresh());
+  const WalCheckpointInfo marks = index_->checkpoint_info();
+  std::array<int, kWalReaders - 1> slots{};
+  std::iota(slots.rbegin(), slots.rend(), 1);
+  std::ranges::stable_partition(slots, [&](int i) { return marks.read_marks[i] == kReadMarkUnused; });
+  for (const int i : slots) {
+    if (mark_) break;
     Result<HeldLock> slot = HeldLock::take(*this, LockFile::kShm, wal_read_lock(i), 1, LockKind::kExclusive);
     if (!slot.ok()) continue;
     index_->set_read_mark(i, frame);

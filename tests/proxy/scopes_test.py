@@ -39,6 +39,7 @@ class Scopes(ProxyCase):
                 response = ask(self.primary, path, method)
                 self.assertEqual((response.text, response.headers["Litefs-Databases"]), (str(count), None))
         self.replica.until_rows([1, 2, 3], "small.db")
+        self.assertEqual(ask(self.primary, "/t/new/rows", "POST").text, "1")
         self.assertEqual([response.done() for response in waiting], [False] * 3)
         self.absent.start()
         self.assertEqual([response.result().text for response in waiting], ["1"] * 3)

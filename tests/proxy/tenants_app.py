@@ -22,7 +22,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         tenant = posixpath.normpath(urllib.parse.unquote(path)).split("/")[-2].lower()
         with contextlib.closing(sqlite3.connect(f"{directory}/{tenant}.db", isolation_level=None, timeout=3600)) as db:
             if self.command == "POST":
-                db.execute("INSERT INTO t SELECT max(x) + 1 FROM t")
+                db.executescript("CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t SELECT count(*) + 1 FROM t")
             count, = db.execute("SELECT count(*) FROM t").fetchone()
         self.send_response(200)
         for names in urllib.parse.parse_qs(query, keep_blank_values=True).get("names", ()):

@@ -1,16 +1,20 @@
 """A node that serves plain files: its start, its status files, its commands and routes, and what it cannot do."""
 
+import fcntl
 import itertools
 import os
 import signal
+import struct
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 from support.case import ServeCase, main_without_root
 from support.node import CREATE, ROWS, WAL, insert, state_of, until
 
 MB = 1 << 20
+WRITE_LOCK, CHECKPOINT_LOCK, READ0_LOCK = 120, 121, 123  # bytes of a wal-index
 
 
 class Start(ServeCase):
@@ -293,6 +297,38 @@ class Wal(ServeCase):
         replica.until_rows(rows)
         self.assert_same([primary, replica])  # a replica shows a row before its position
         self.assertEqual(int(replica.position("app.db")[:16], 16), before + len(rows) - 2, done.stderr)
+
+    def test_the_node_keeps_no_read_mark_that_a_checkpoint_waits_for(self):
+        primary, replica = self.pair()
+        reader, writer = self.connection(primary, ROWS), self.connection(primary, ROWS)
+        index = self.enterContext(open(primary.mount / "app.db-shm"))
+
+        def is_locked(byte):
+            answer = fcntl.fcntl(index, fcntl.F_OFD_GETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, byte, 1, 0))
+            return struct.unpack_from("h", answer)[0] != fcntl.F_UNLCK
+
+        primary.freeze()
+        while any(map(is_locked, set(range(WRITE_LOCK, WRITE_LOCK + 8)) - {READ0_LOCK})):
+            primary.process.send_signal(signal.SIGCONT)
+            primary.status()
+            primary.freeze()
+        writer.execute(insert(2))
+        reader.executescript(f"BEGIN; {ROWS}")
+        writer.execute(insert(3))
+        checkpoint = self.enterContext(subprocess.Popen(
+            ["sqlite3", "-cmd", ".timeout 3600000", primary.mount / "app.db", "PRAGMA wal_checkpoint(FULL)"],
+            stdout=subprocess.PIPE, text=True))
+        self.addCleanup(checkpoint.kill)
+        state = Path(f"/proc/{checkpoint.pid}/status")
+        until(lambda: is_locked(CHECKPOINT_LOCK) and is_locked(WRITE_LOCK) and "State:\tS" in state.read_text())
+        checkpoint.send_signal(signal.SIGSTOP)
+        until(lambda: "State:\tT" in state.read_text())
+        reader.execute("COMMIT")
+        primary.process.send_signal(signal.SIGCONT)
+        until(lambda: not is_locked(READ0_LOCK))
+        checkpoint.send_signal(signal.SIGCONT)
+        self.assertRegex(checkpoint.stdout.read(), r"^0\|")
+        replica.until_rows([1, 2, 3])
 
     def test_checkpoints_of_applications_on_a_replica_do_no_harm(self):
         primary, replica = self.pair()

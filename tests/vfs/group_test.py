@@ -131,6 +131,22 @@ class Group(Case):
         self.assertIn("may not last", application.run("reader", "SELECT litefs_confirm()"))
         self.assertIn("no schema", application.run("reader", "SELECT litefs_confirm('temp')"))
 
+    def test_a_confirmation_covers_attached_databases_and_needs_no_read(self):
+        primary, replica = self.begin()
+        application, attach = primary.application, "ATTACH 'file:tenant.db?vfs=litefs' AS tenant"
+        self.assertEqual(application.run("fresh", "SELECT litefs_confirm()"), [[1]])
+        application.run("writer", attach, "PRAGMA tenant.journal_mode=WAL", "CREATE TABLE tenant.u(x)")
+        application.run("reader", attach)
+        replica.freeze()
+        application.begin("writer", "INSERT INTO u VALUES(1)")
+        until(lambda: application.run("reader", "SELECT * FROM t, u"))
+        self.assertEqual(application.run("reader", "SELECT litefs_confirm('main')"), [[1]])
+        application.begin("reader", "SELECT litefs_confirm()")
+        self.assertEqual(application.run("fresh", ROWS, "SELECT litefs_confirm()"), [[1]])
+        self.assertFalse(application.has_answered())
+        replica.process.send_signal(signal.SIGCONT)
+        self.assertEqual([application.answer("writer"), application.answer("reader")], [[], [[1]]])
+
     def test_a_commit_with_a_super_journal_fails_too(self):
         for at in "group", "response":
             rules = [{"match": "other*", "level": "async"}]

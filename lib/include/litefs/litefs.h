@@ -611,7 +611,8 @@ struct sqlite3;
  *                            of the connection, such as 'main'. MS is 60000 by default. Not for triggers and views.
  *                            sqlite3_interrupt ends it.
  *   litefs_confirm([SCHEMA])   1 when all that the connection's present or last transaction has read has reached its
- *                            durability level. Else an error, as on a replica. Not for triggers and views.
+ *                            durability level. Else an error, as on a replica. Without SCHEMA it covers all attached
+ *                            databases. Not for triggers and views.
  *   litefs_lag()             as litefs_lag; NULL where it is not known
  *   litefs_message()         why the VFS last refused something to this thread; NULL where it has not
  *   litefs_databases         a table of litefs_list_databases: name, state, detail, epoch, txid, checksum, position,
