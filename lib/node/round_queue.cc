@@ -11,8 +11,9 @@ namespace {
 // The pause between two rounds: so much for each further response that waits.
 constexpr std::chrono::microseconds kPauseForEachWait{150};
 constexpr std::chrono::microseconds kRoundPauseMax{2000};
-const std::chrono::microseconds kBusyPauseForEachWait{getenv("EACH") ? atoi(getenv("EACH")) : 1000};
-const std::chrono::microseconds kBusyPauseMax{getenv("BUSY") ? atoi(getenv("BUSY")) : 5000};
+// The same while the application is the bottleneck.
+constexpr std::chrono::microseconds kBusyPauseForEachWait{1000};
+constexpr std::chrono::microseconds kBusyPauseMax{5000};
 // A round trip costs all nodes more than a commit does. So if more writers wait, they share the next one, unless the
 // replicas are far away.
 constexpr size_t kWritersWithOwnRoundsMax = 2;
