@@ -120,7 +120,8 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
   }
   long received = 0;
   const bool is_sent = send_request(socket, fd, request, place.name);
-  if (is_sent && (!request.is_optional() || is_answered_in_time(socket, request.kind == CommitRequest::Kind::kWriter))) {
+  if (is_sent &&
+      (!request.is_optional() || is_answered_in_time(socket, request.kind == CommitRequest::Kind::kWriter))) {
     do received = syscall(SYS_recvfrom, socket, &answer, sizeof answer, 0, nullptr, nullptr);
     while (received < 0 && errno == EINTR);
   }

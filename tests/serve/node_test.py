@@ -304,8 +304,8 @@ class Wal(ServeCase):
         index = self.enterContext(open(primary.mount / "app.db-shm"))
 
         def is_locked(byte):
-            answer = fcntl.fcntl(index, fcntl.F_OFD_GETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, byte, 1, 0))
-            return struct.unpack_from("h", answer)[0] != fcntl.F_UNLCK
+            question = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, byte, 1, 0)
+            return struct.unpack_from("h", fcntl.fcntl(index, fcntl.F_OFD_GETLK, question))[0] != fcntl.F_UNLCK
 
         primary.freeze()
         while any(map(is_locked, set(range(WRITE_LOCK, WRITE_LOCK + 8)) - {READ0_LOCK})):

@@ -92,7 +92,8 @@ void DatabaseRoles::take_back(const std::shared_ptr<Database>& database) {
 // The epoch is read under the claim, so that a demotion cannot pass the database meanwhile.
 void DatabaseRoles::promote_now(const std::string& name) {
   const std::shared_ptr<Database> database = is_due() ? store_.find(name) : nullptr;
-  for (int tries = 0; database && is_primary() && is_due() && !database->captures() && tries < kClaimTriesMax; ++tries) {
+  for (int tries = 0; database && is_primary() && is_due() && !database->captures() && tries < kClaimTriesMax;
+       ++tries) {
     if (claim(name)) {
       if (const Epoch now = epoch(); now.value != 0) static_cast<void>(align(database, now).ok());  // align() reports
       return release(name);

@@ -79,10 +79,10 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
     ApplyRetry retry;
     DatabaseId id{};
     wire::SnapshotReason reason = wire::SnapshotReason::kNew;  // of its present start
-    Position told{};           // where this node said that it stands, when the primary decided what to send
+    Position told{};  // where this node said that it stands, when the primary decided what to send
     std::optional<Permissions> permissions{};  // as the primary has last told them
-    bool is_replaced = false;  // by a copy, of which Observers::replaced has not told
-    bool is_showing = false;   // such a job waits
+    bool is_replaced = false;                  // by a copy, of which Observers::replaced has not told
+    bool is_showing = false;                   // such a job waits
   };
 
   Incoming& incoming(const std::string& name);

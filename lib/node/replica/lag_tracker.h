@@ -71,8 +71,8 @@ class LagTracker {
   Clock& clock_;
   std::unordered_map<std::string, Tracked> databases_;
   std::unordered_set<Tracked*> to_look_at_;  // of which it is not known that they have everything
-  int64_t looked_ms_ = 0;          // by the monotonic clock, as the next ones
-  int64_t heard_ms_ = 0;           // of the primary, at the last look
+  int64_t looked_ms_ = 0;                    // by the monotonic clock, as the next ones
+  int64_t heard_ms_ = 0;                     // of the primary, at the last look
   std::optional<int64_t> had_all_ms_;
   bool has_all_ = false;
 };
