@@ -31,15 +31,8 @@ TEST_CASE("a stream of commits is captured in batches after a burst of short pau
     now_us += PollPace::kShortUs;
   }
   now_us = begin_stream(pace, now_us);
-  int64_t last_us = PollPace::kBatchUs;
-  for (int i = 0; i < 1000; ++i, now_us += last_us) {
-    const int64_t pause_us = pace.after_capture(now_us);
-    REQUIRE(pause_us >= last_us);
-    last_us = pause_us;
-  }
-  REQUIRE(last_us == PollPace::kLongBatchUs);
-  pace.after_nothing();
-  REQUIRE(pace.after_capture(now_us) == PollPace::kBatchUs);
+  for (int i = 0; i < 1000; ++i, now_us += PollPace::kBatchUs)
+    REQUIRE(pace.after_capture(now_us) == PollPace::kBatchUs);
 }
 
 TEST_CASE("a stream that no replica waits for has longer batches, until one does") {

@@ -3,8 +3,8 @@
 // A short pause gives a lone commit to the replicas soon. In a stream of commits it slows the writer: each capture
 // costs a timer's interrupt, and wakes the loop and every replica for one transaction. So captures are limited by a
 // token bucket. Up to one in kBatchUs, and kBurst at once, follow each other with short pauses. Faster commits are
-// captured in batches, kBatchUs apart. The longer such a stream lasts, the longer are its batches; and longer still
-// while no replica waits for them. A writer that syncs its next commit already is such a stream, however slow its disk.
+// captured in batches, kBatchUs apart. While no replica waits for them, the batches are longer. A writer that syncs its
+// next commit already is such a stream, however slow its disk.
 //
 // It reads no clock. Thread rule: one thread.
 #pragma once
@@ -21,7 +21,6 @@ class PollPace {
   static constexpr int64_t kEmptyMaxUs = 500;  // while polls find nothing
   static constexpr int64_t kBatchUs = 800;
   static constexpr int64_t kLongBatchUs = 4000;
-  static constexpr int64_t kBatchesOfOneLength = 32;
   static constexpr int64_t kUnawaitedBatchUs = 8000;
   static constexpr int64_t kBurst = 16;
 
@@ -31,16 +30,10 @@ class PollPace {
     pause_us_ = kShortUs;
     full_at_us_ = std::max(full_at_us_, now_us) + batch_us;
     const int64_t pause_us = std::clamp(full_at_us_ - kBurst * batch_us - now_us, kShortUs, batch_us);
-    batches_ = is_awaited && pause_us > kShortUs ? batches_ + 1 : 0;
-    const int64_t longer_us = std::min(batches_ / kBatchesOfOneLength * kBatchUs, kLongBatchUs - kBatchUs);
-    full_at_us_ += longer_us;
-    return std::max(pause_us + longer_us, std::exchange(is_held_, false) ? kLongBatchUs : 0);
+    return std::max(pause_us, std::exchange(is_held_, false) ? kLongBatchUs : 0);
   }
   // The pause after a poll that found nothing.
-  int64_t after_nothing() {
-    batches_ = 0;
-    return pause_us_ = std::min(pause_us_ * 2, kEmptyMaxUs);
-  }
+  int64_t after_nothing() { return pause_us_ = std::min(pause_us_ * 2, kEmptyMaxUs); }
   // The thread has slept until it was woken.
   void woken() { pause_us_ = kShortUs; }
   // The next kBurst captures have short pauses.
@@ -51,7 +44,6 @@ class PollPace {
  private:
   bool is_held_ = false;
   int64_t pause_us_ = kShortUs;
-  int64_t batches_ = 0;     // in a row
   int64_t full_at_us_ = 0;  // when the bucket is full again, without further captures
 };
 
