@@ -263,7 +263,8 @@ void PrimarySession::tick(int64_t now_ms) {
     return end(Error(ErrorCode::kTimedOut,
                      "nothing heard from the replica for " + std::to_string(watch_.silence_ms()) + " ms"));
   }
-  if (carries_turns() && now_ms - heartbeat_ms_ >= options_.times.heartbeat_ms) {
+  const bool has_begun_more = is_streaming() && senders_->begin_next_slice();
+  if (has_begun_more || (carries_turns() && now_ms - heartbeat_ms_ >= options_.times.heartbeat_ms)) {
     heartbeat();
   }
 }

@@ -5,6 +5,12 @@
 #include <utility>
 
 namespace litefs {
+namespace {
+
+constexpr size_t kStreamsAtOnce = 256;
+constexpr size_t kStreamsInSlice = 1024;
+
+}  // namespace
 
 SenderSet::SenderSet(const SenderContext& context, Held held) : context_(context), held_(std::move(held)) {
   if (link_.peer().kind != wire::kKindFetch) return;
@@ -16,13 +22,33 @@ void SenderSet::begin() {
   std::erase_if(databases, [this](const PrimaryDatabase& database) { return !wants(database.name); });
   source_.replica_compared(link_.peer().node, databases, held_);
   link_.list_databases(databases);
-  for (const PrimaryDatabase& database : databases) {
-    auto held = held_.find(database.name);
-    add_sender(database, held == held_.end() ? nullptr : &held->second);
-    if (held != held_.end()) held_.erase(held);
+  size_t equal = 0;
+  for (PrimaryDatabase& database : databases) {
+    const auto node = held_.extract(database.name);
+    const wire::DatabaseHeld* const held = node ? &node.mapped() : nullptr;
+    const bool is_equal = held && database.readable && held->id == database.id && held->position == database.position;
+    if (is_equal && ++equal > kStreamsAtOnce) {
+      put_off_.emplace_hint(put_off_.end(), node.key(), std::move(database));
+    } else {
+      add_sender(database, held);
+    }
   }
   for (const auto& [name, held] : held_) say_unknown(held);
   held_.clear();
+}
+
+bool SenderSet::begin_next_slice() {
+  const size_t count = std::min(put_off_.size(), kStreamsInSlice);
+  for (size_t i = 0; i < count; ++i) begin_put_off(put_off_.begin()->first);
+  return count != 0;
+}
+
+// To be called before anything else is said of that database.
+void SenderSet::begin_put_off(const std::string& name) {
+  const auto node = put_off_.extract(name);
+  if (!node) return;
+  const wire::DatabaseHeld held{node.key(), node.mapped().id, node.mapped().position};
+  add_sender(node.mapped(), &held);
 }
 
 bool SenderSet::wants(const std::string& name) const {
@@ -59,6 +85,7 @@ void SenderSet::say_unknown(const wire::DatabaseHeld& held) {
 }
 
 void SenderSet::committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch) {
+  begin_put_off(name);
   auto found = senders_.find(name);
   if (found != senders_.end()) {
     DatabaseSender& sender = *found->second;
@@ -74,11 +101,13 @@ void SenderSet::committed(const std::string& name, const std::shared_ptr<const C
 }
 
 void SenderSet::want_sync(const std::string& name, TxId through) {
+  begin_put_off(name);
   auto found = senders_.find(name);
   if (found != senders_.end()) found->second->want_sync(through);
 }
 
 void SenderSet::permissions_changed(const std::string& name) {
+  begin_put_off(name);
   auto found = senders_.find(name);
   if (found != senders_.end()) found->second->send_permissions();
 }
@@ -140,6 +169,7 @@ Status SenderSet::on_database_wanted(const wire::DatabaseWanted& wanted) {
     return Error(ErrorCode::kCorrupt, "DATABASE_WANTED: the replica goes on asking, and reads no answers");
   }
   const std::string& name = wanted.held.name;
+  put_off_.erase(name);
   auto found = senders_.find(name);
   if (found != senders_.end()) {
     const DatabaseSender::State state = found->second->state();
@@ -198,6 +228,7 @@ void SenderSet::tick() {
 }
 
 void SenderSet::fill_heartbeat(wire::Heartbeat& beat) {
+  beat.not_begun += put_off_.size();
   for (DatabaseSender* sender : restless_) beat.not_begun += sender->is_to_begin();
   for (auto it = restless_.begin(); it != restless_.end();) {
     DatabaseSender& sender = **it;
@@ -212,8 +243,8 @@ void SenderSet::fill_heartbeat(wire::Heartbeat& beat) {
 }
 
 bool SenderSet::has_sent_all() const {
-  return std::all_of(senders_.begin(), senders_.end(),
-                     [](const auto& sender) { return sender.second->has_sent_all(); });
+  return put_off_.empty() &&
+         std::ranges::all_of(senders_, [](const auto& sender) { return sender.second->has_sent_all(); });
 }
 
 bool SenderSet::is_sending_log() const {

@@ -1,8 +1,10 @@
 // All databases on their way to one replica: a DatabaseSender for each, their stream ids, and their turns on the disk.
 //
 // Hands each commit, and each frame in which the replica speaks of a database, to that database's sender. At most
-// kTurnsMax senders work on the disk at a time, and none begins while the connection's queue is long. Thread rule: the
-// loop's thread.
+// kTurnsMax senders work on the disk at a time, and none begins while the connection's queue is long.
+//
+// The streams of databases that the replica has already are begun in slices, one at each tick, or at their next commit.
+// So a commit does not wait behind thousands of them. Thread rule: the loop's thread.
 #pragma once
 
 #include <deque>
@@ -30,6 +32,8 @@ class SenderSet final : private SenderOwner {
 
   // Lists this node's databases, and begins to send each.
   void begin();
+  // False: no stream was left to begin.
+  bool begin_next_slice();
   // See the functions of these names in PrimarySession.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
   void want_sync(const std::string& name, TxId through);
@@ -65,6 +69,7 @@ class SenderSet final : private SenderOwner {
   void say_unknown(const wire::DatabaseHeld& held);
   void add_sender(const PrimaryDatabase& database, const wire::DatabaseHeld* held);
   void remove_sender(const std::string& name);
+  void begin_put_off(const std::string& name);
 
   const SenderContext context_;
   PrimarySource& source_ = context_.source;
@@ -72,6 +77,7 @@ class SenderSet final : private SenderOwner {
   Held held_;                                // until begin()
   std::unordered_set<std::string> fetched_;  // the databases of a fetch
   std::unordered_map<std::string, std::unique_ptr<DatabaseSender>> senders_;
+  std::map<std::string, PrimaryDatabase> put_off_;  // as listed, and as the replica has them
   // Those that have something to tell or to do at the next heartbeat: the others may be many.
   std::unordered_set<DatabaseSender*> restless_;
   std::unordered_map<uint32_t, DatabaseSender*> by_stream_id_;

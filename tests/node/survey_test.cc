@@ -143,6 +143,25 @@ TEST_CASE("a replica that has caught up without one database knows that") {
   }
 }
 
+TEST_CASE("the list alone lets a replica catch up only if a settled database is equal in it") {
+  const auto is_done = [](const wire::DatabaseHeld& here, bool is_settled) {
+    CatchUp catch_up;
+    catch_up.told(here, is_settled);
+    wire::DatabasesHeld page;
+    page.databases = {held_at("a", 1, 5)};
+    page.last = true;
+    catch_up.listed(page);
+    return catch_up.is_done();
+  };
+  CHECK(is_done(held_at("a", 1, 5), true));
+  CHECK_FALSE(is_done(held_at("a", 1, 5), false));
+  CHECK_FALSE(is_done(held_at("a", 1, 6), true));
+  CHECK_FALSE(is_done(held_at("a", 2, 5), true));
+  wire::DatabaseHeld another = held_at("a", 1, 5);
+  ++another.id.value;
+  CHECK_FALSE(is_done(another, true));
+}
+
 TEST_CASE("a replica that says SYNCED without a database is not in sync") {
   Followers followers(NodeId{1});
   const Positions fenced = {{"a", held_at("a", 1, 5).position}};

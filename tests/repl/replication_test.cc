@@ -489,5 +489,10 @@ TEST_CASE("a thousand databases are introduced, continue from memory, and reconn
   for (int i = 0; i < 1000; ++i) primary.commit(name(i));
   REQUIRE(all_equal());
   CHECK(primary.feeds - feeds < 1000);  // those that stood at the end needed no log
+  // Without a commit, too, the streams beyond the first slice are begun.
+  replica.disconnect();
+  REQUIRE(replica.wait([&] { return replica.sessions == 3; }));
+  const auto has_all = [](const ReplicaStatus& one) { return one.databases.size() == 1000; };
+  REQUIRE(Signal().wait([&] { return std::ranges::any_of(primary.status(), has_all); }));
   CHECK(primary.snapshots == 0);
 }

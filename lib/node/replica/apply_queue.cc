@@ -163,8 +163,10 @@ void ApplyQueue::run(Load load, std::function<Status(Database&)> job) {
   });
 }
 
+bool ApplyQueue::is_settled() const { return jobs_ == 0 && !is_broken() && database_ && database_->is_replica(); }
+
 std::optional<Position> ApplyQueue::position_at_rest() const {
-  if (jobs_ != 0 || is_broken() || !database_ || !database_->is_resting() || !database_->is_replica()) return {};
+  if (!is_settled() || !database_->is_resting()) return {};
   const DatabaseInfo info = database_->info();
   // The second look excludes a reopening whose position the first one has missed.
   const bool is_at_rest =
@@ -183,7 +185,7 @@ void ApplyQueue::end_stream() {
   partial_ = Bytes();
   large_ = false;
   if (!commit_) apply_deferred();
-  if (jobs_ == 0 && !is_broken() && database_->is_resting()) return;
+  if (is_settled() && database_->is_resting()) return;
   strand_->post([database = database_, broken = broken_] {
     *broken ? database->snapshot().abort() : database->snapshot().suspend();
     *broken ? database->records().abort_large() : database->records().suspend_large();

@@ -84,7 +84,9 @@ class ApplyQueue {
   // Passes the gathered records on to a worker.
   void flush();
   void run(Load load, std::function<Status(Database&)> job);
-  // The position of an evicted database that no job is about to change. All that it has is applied and synced.
+  // Whether the database is a replica's, and no job is about to change it.
+  bool is_settled() const;
+  // The position of such a database if it is evicted. All that it has is applied and synced.
   std::optional<Position> position_at_rest() const;
   // Tells the listener at once of a job that would have nothing to do. Only at rest, as it would overtake other jobs.
   void pass(Load load);

@@ -4,8 +4,10 @@
 // Thread rule: the loop's thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 
 #include "db/state/status_board.h"
 #include "repl/wire.h"
@@ -14,15 +16,21 @@ namespace litefs {
 
 class CatchUp {
  public:
-  // `here`: what this node has told the other one. What that does not list is to go.
-  void begin(const std::vector<wire::DatabaseHeld>& here) {
-    *this = CatchUp();
-    for (const wire::DatabaseHeld& held : here) wanted_[held.name];
+  // This node tells the other one of a database, which is to go unless that lists it. `is_settled`: no recovery or
+  // job is about to change its position, so an equal entry in the list is all that it needs.
+  void told(const wire::DatabaseHeld& held, bool is_settled) {
+    Wanted& wanted = wanted_[held.name];
+    if (is_settled) wanted.settled = {held.id, held.position};
   }
   void listed(const wire::DatabasesHeld& page) {
     for (const wire::DatabaseHeld& there : page.databases) {
-      wanted_[there.name].txid = there.position.txid;
-      if (there.id.value == 0) skip(there.name);
+      const auto wanted = wanted_.try_emplace(there.name).first;
+      wanted->second.txid = there.position.txid;
+      if (there.id.value == 0) {
+        skip(there.name);
+      } else if (wanted->second.settled == std::pair(there.id, there.position)) {
+        wanted_.erase(wanted);
+      }
     }
     is_listed_ = page.last;
   }
@@ -52,6 +60,7 @@ class CatchUp {
   struct Wanted {
     TxId txid;
     bool is_confirmed = false;
+    std::optional<std::pair<DatabaseId, Position>> settled;
   };
   std::unordered_map<std::string, Wanted> wanted_;
   bool is_listed_ = false;

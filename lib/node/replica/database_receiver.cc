@@ -86,16 +86,21 @@ void DatabaseReceiver::show(const std::string& name) {
 std::vector<wire::DatabaseHeld> DatabaseReceiver::list_held() {
   std::vector<wire::DatabaseHeld> held;
   std::set<std::string> missing = source_.fetched();
+  observers_.catch_up = CatchUp();
   for (auto& [name, incoming] : incoming_) incoming.told = Position();
   for (const std::shared_ptr<Database>& database : store_.all()) {
     DatabaseInfo info = database->info();
     if (info.state == DatabaseState::kStopped || info.received == Position()) continue;
     if (source_.is_fetch() && missing.erase(info.name) == 0) continue;
     held.push_back({info.name, info.id, info.received});
-    incoming(info.name).told = info.received;
+    Incoming& incoming = this->incoming(info.name);
+    incoming.told = info.received;
+    observers_.catch_up.told(held.back(), info.state == DatabaseState::kReady && incoming.queue.is_settled());
   }
-  for (const std::string& name : missing) held.push_back({name, DatabaseId(), Position()});
-  observers_.catch_up.begin(held);
+  for (const std::string& name : missing) {
+    held.push_back({name, DatabaseId(), Position()});
+    observers_.catch_up.told(held.back(), false);
+  }
   return held;
 }
 

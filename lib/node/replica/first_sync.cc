@@ -63,7 +63,7 @@ void FirstSync::primary_has(const wire::DatabasesHeld& page) {
 // What the primary does not have goes before anything is served.
 void FirstSync::want_what_is_here() {
   for (const std::shared_ptr<Database>& database : store_.all()) {
-    if (!database->exists() || database->replica().shown() || wanted_.contains(database->name())) continue;
+    if (database->replica().shown() || !database->exists() || wanted_.contains(database->name())) continue;
     wanted_[database->name()] = Wanted{.unknown = true, .delays = true};
   }
 }
