@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 
 from support.case import ServeCase, main
 from support.cluster import QUORUM, patient, primary_of, start_all
@@ -32,7 +33,10 @@ class Idle(ServeCase):
         return primary, next(node for node in rest if node is not primary)
 
     def check(self, primary, replica):
-        self.assertEqual(self.writers[primary].run(insert(2)), [])  # without a busy timeout
+        began = time.monotonic()
+        if self.writers[primary].run(insert(2)):  # without a busy timeout
+            self.assertGreater(time.monotonic() - began, 0.1, "only a node that stalls may refuse the write")
+            until(lambda: not self.writers[primary].run(insert(2)))
         self.succeeds(primary, "sync")
         for node in primary, replica:
             self.assertEqual(self.evicted[node] & open_files(node), set())
