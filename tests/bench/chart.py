@@ -7,11 +7,11 @@ import sys
 
 Panel = collections.namedtuple("Panel", "title baseline workloads columns")
 PANELS = (
-    Panel("Three nodes that wait for a quorum, as a ratio to PostgreSQL with two standbys. Longer is faster.",
+    Panel("Three nodes that wait until a quorum has synced, as a ratio to PostgreSQL with two standbys. Longer is faster.",
           "PostgreSQL",
           {"web_read_32": "web: read, 32 clients", "web_write_32": "web: write, 32 clients",
-           "web_write_1": "web: write, one client", "unsynced_1": "embedded: commit, 1 writer",
-           "unsynced_8": "embedded: commit, 8 writers"},
+           "web_write_1": "web: write, one client", "synced_1": "embedded: commit, 1 writer",
+           "synced_8": "embedded: commit, 8 writers"},
           {"primary": ("liblitefs", "#0072b2")}),
     Panel("A new process's first second, as a ratio to plain SQLite.", "plain SQLite",
           {"point_read": "read one row", "one_row_normal": "commit one row, NORMAL",

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import dqlite
 from durability import delay_line
-from postgres import in_turns, postgres_tool, start_postgres
+from postgres import in_turns, memory_mb, postgres_pids, postgres_tool, start_postgres
 from support import sandbox
 from support.cluster import QUORUM, Cluster, patient, start_all
 from support.network import in_thread
@@ -31,16 +31,6 @@ from support.node import EXTENSION, TOP, Node, new_port
 WRITERS = os.environ.get("LITEFS_WRITERS", TOP / "build/tests/bench/litefs-writers")
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "bufsize": 1}
 FIGURES = "per_s", "slowest_ms", "wal_mb", "wakeups", "memory_mb"
-
-
-def memory_mb(pid):
-    """With its descendants, which may be ending."""
-    with contextlib.suppress(OSError, TypeError):
-        tasks = Path(f"/proc/{pid}/task").iterdir()
-        children = [child for task in tasks for child in (task / "children").read_text().split()]
-        own_kb = re.search(r"^Pss:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.MULTILINE)[1]
-        return int(own_kb) / 1000 + sum(map(memory_mb, children))
-    return 0
 
 
 def wakeups():
@@ -110,7 +100,7 @@ class Postgres:
         (self.top / "insert.sql").write_text("INSERT INTO t(x) VALUES(repeat('x', 100));")
 
     def measure(self, writers, seconds):
-        words = [*self.place, "-n", "-M", "prepared", "-c", writers, "-T", seconds, "-f", "insert.sql", "-l"]
+        words = [*self.place, "-n", "-M", "prepared", "-c", writers, "-T", seconds, "-lf", "insert.sql", "postgres"]
         said = subprocess.check_output([postgres_tool("pgbench"), *map(str, words)], cwd=self.top, text=True)
         log, = self.top.glob("pgbench_log.*")
         slowest_us = max(int(line.split()[2]) for line in log.read_text().splitlines())
@@ -118,7 +108,7 @@ class Postgres:
         return float(re.search(r"tps = ([\d.]+)", said)[1]), slowest_us / 1000, 0
 
     def pids(self):
-        return [file.read_text().split()[0] for file in self.top.glob("*/*/postmaster.pid")]
+        return postgres_pids(self.top)
 
 
 class Dqlite:

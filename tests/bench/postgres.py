@@ -53,6 +53,21 @@ class NodeStandby(Standby):
 def spawn(stack, *words):
     process = stack.enter_context(subprocess.Popen(list(map(str, words)), stdout=subprocess.DEVNULL))
     stack.callback(process.terminate)
+    return process.pid
+
+
+def memory_mb(pid):
+    """With its descendants, which may be ending."""
+    with contextlib.suppress(OSError, TypeError):
+        tasks = Path(f"/proc/{pid}/task").iterdir()
+        children = [child for task in tasks for child in (task / "children").read_text().split()]
+        own_kb = re.search(r"^Pss:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.MULTILINE)[1]
+        return int(own_kb) / 1000 + sum(map(memory_mb, children))
+    return 0
+
+
+def postgres_pids(directory):
+    return [file.read_text().split()[0] for file in Path(directory).glob("*/*/postmaster.pid")]
 
 
 def postgres_tool(name):
@@ -91,7 +106,7 @@ def in_turns(rounds, contenders, measure):
 
 def load(port, clients, script):
     """Returns the requests a second, and the 99th percentile in milliseconds."""
-    text = subprocess.check_output(["wrk", "-t1", f"-c{clients}", "-d1s", "--latency", "-s", script,
+    text = subprocess.check_output(["wrk", "-t1", f"-c{clients}", "-d2s", "--latency", "-s", script,
                                     f"http://127.0.0.1:{port}/"], text=True)
     assert "Non-2xx" not in text and "Socket errors" not in text, text
     slow, unit = re.search(r" 99%\s+([\d.]+)(\w+)", text).groups()
@@ -105,10 +120,12 @@ def web(stack, directory, options):
         node.config_file.write_text(node.config_file.read_text().replace("durable: true", "durable: false"))
     stack.enter_context(site)
     ports = {"primary": site.active.proxy_port, "standby": site.port, "postgres": new_port(), "haproxy": new_port()}
-    spawn(stack, *APPLICATION, alone, top / "alone.db")
     (top / "haproxy.cfg").write_text(HAPROXY_SETTINGS.format(port=ports["haproxy"], target=alone))
-    spawn(stack, "haproxy", "-db", "-f", top / "haproxy.cfg")
-    spawn(stack, *APPLICATION, ports["postgres"], f"postgres:{start_postgres(stack, directory, syncs)}")
+    place = f"postgres:{start_postgres(stack, directory, syncs)}"
+    pids = {"litefs": [node.process.pid for node in site.nodes],
+            "postgres": [spawn(stack, *APPLICATION, ports["postgres"], place), *postgres_pids(directory)],
+            "haproxy": [spawn(stack, *APPLICATION, alone, top / "alone.db"),
+                        spawn(stack, "haproxy", "-db", "-f", top / "haproxy.cfg")]}
     (top / "read").write_text("")
     (top / "write").write_text('wrk.method = "POST"; wrk.body = "x"')
     for port in ports.values():
@@ -119,6 +136,8 @@ def web(stack, directory, options):
         medians = in_turns(options.rounds, ports, lambda name: load(ports[name], clients, top / work))
         print(json.dumps({"bench": f"web_{work}_{clients}", "per_s": {name: round(m[0]) for name, m in medians.items()},
                           "p99_ms": {name: round(m[1], 1) for name, m in medians.items()}}))
+    memory = {name: round(sum(map(memory_mb, each))) for name, each in pids.items()}
+    print(json.dumps({"bench": "memory", "with_application_mb": memory}))
 
 
 def main():

@@ -34,6 +34,7 @@ def primary_among(nodes):
 
 def seconds_of(change, others):
     time.sleep(SETTLE_S)
+    os.sync()  # what the last step has left in the page cache would delay the syncs of this one
     began = time.monotonic()
     change()
     primary = primary_among(others)
