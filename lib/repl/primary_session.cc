@@ -286,6 +286,7 @@ bool PrimarySession::heartbeat() {
 
 void PrimarySession::goodbye(wire::GoodbyeReason reason, const std::string& text, const std::string& new_primary_url) {
   if (phase_ == Phase::kEnded) return;
+  while (reason == wire::GoodbyeReason::kStopping && is_streaming() && senders_->begin_next_slice()) continue;
   // By a last heartbeat the replica knows whether it has everything. Where it may lack something, it must not take the
   // end for an orderly one.
   const bool has_all = has_sent_all() && heartbeat();

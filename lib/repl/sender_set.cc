@@ -28,7 +28,8 @@ void SenderSet::begin() {
     const wire::DatabaseHeld* const held = node ? &node.mapped() : nullptr;
     const bool is_equal = held && database.readable && held->id == database.id && held->position == database.position;
     if (is_equal && ++equal > kStreamsAtOnce) {
-      put_off_.emplace_hint(put_off_.end(), node.key(), std::move(database));
+      put_off_.emplace_hint(put_off_.end(), held->name, std::move(database));
+      source_.replica_acked(link_.peer().node, held->name, held->position.txid, TxId());
     } else {
       add_sender(database, held);
     }

@@ -317,6 +317,10 @@ bool TestPrimary::wait_replicas(size_t count) {
   return signal_.wait([&] { return replicas_ == static_cast<int>(count); });
 }
 
+bool TestPrimary::wait_acknowledged(size_t count) {
+  return signal_.wait([&] { return acknowledged_.size() == count; });
+}
+
 NodeIdentity TestPrimary::identity() { return options_.identity; }
 
 bool TestPrimary::is_primary(std::string* primary_url) {
@@ -392,6 +396,7 @@ void TestPrimary::start_snapshot(const std::string& name, bool compares, Snapsho
 }
 
 void TestPrimary::replica_joined(const NodeIdentity&) {
+  signal_.change([&] { acknowledged_.clear(); });
   signal_.change([this] { ++replicas_; });
 }
 
@@ -399,7 +404,9 @@ void TestPrimary::replica_left(const NodeIdentity&, const Status&) {
   signal_.change([this] { --replicas_; });
 }
 
-void TestPrimary::replica_acked(NodeId, const std::string&, TxId, TxId) {}
+void TestPrimary::replica_acked(NodeId, const std::string& name, TxId, TxId) {
+  signal_.change([&] { acknowledged_.insert(name); });
+}
 
 void TestPrimary::higher_epoch_seen(Epoch epoch, NodeId) { epoch_seen = epoch.value; }
 

@@ -109,6 +109,8 @@ class TestPrimary final : public PrimarySource {
   void clear_log(const std::string& name);
   std::vector<ReplicaStatus> status();
   bool wait_replicas(size_t count);
+  // Until so many databases count as acknowledged since a replica has last joined.
+  bool wait_acknowledged(size_t count);
   // The longest queue that a session was seen with.
   size_t queue_peak() const { return queue_peak_; }
 
@@ -167,7 +169,8 @@ class TestPrimary final : public PrimarySource {
   PageCodec codec_ GUARDED_BY(mutex_);
   std::mt19937_64 random_ GUARDED_BY(mutex_);
   Signal signal_;
-  int replicas_ = 0;  // under signal_
+  int replicas_ = 0;                    // under signal_
+  std::set<std::string> acknowledged_;  // likewise
   std::atomic<size_t> queue_peak_{0};
   uint16_t port_ = 0;
   WorkerPool workers_{system_runtime(), "test", 2};

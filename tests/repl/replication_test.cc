@@ -496,3 +496,27 @@ TEST_CASE("a thousand databases are introduced, continue from memory, and reconn
   REQUIRE(Signal().wait([&] { return std::ranges::any_of(primary.status(), has_all); }));
   CHECK(primary.snapshots == 0);
 }
+
+TEST_CASE("neither a commit, a wait nor an orderly stop needs the slice of a database that the replica has") {
+  constexpr size_t kCount = 300;
+  TempDir dir;
+  TestPrimaryOptions options;
+  options.session.times = patient_times();
+  options.session.times.tick_ms = test_wait_ms();  // so that no slice is begun
+  TestPrimary primary(dir.path(), options);
+  const auto name = [](size_t i) { return std::to_string(1000 + i) + ".db"; };
+  for (size_t i = 0; i < kCount; ++i) primary.commit(name(i));
+  TestReplica replica(quick_replica());
+  replica.follow(primary.address());
+  for (size_t i = 0; i < kCount; ++i) REQUIRE(replica.wait_position(name(i), primary.position(name(i))));
+  replica.disconnect();
+  REQUIRE(replica.wait([&] { return replica.sessions == 2; }));
+  REQUIRE(replica.wait_position(name(0), primary.commit(name(0))));
+  REQUIRE(primary.wait_acknowledged(kCount));
+  REQUIRE(replica.wait_position(name(kCount - 1), primary.commit(name(kCount - 1))));
+  CHECK(primary.status().back().databases.size() < kCount);
+  REQUIRE(Signal().wait([&] { return std::string(primary.status().back().databases.front().state) == "live"; }));
+  primary.thread().call([&] { primary.server().goodbye(wire::GoodbyeReason::kStopping, "the end", ""); });
+  REQUIRE(replica.wait([&] { return replica.farewell.text == "the end"; }));
+  CHECK(replica.farewell.reason == wire::GoodbyeReason::kStopping);
+}

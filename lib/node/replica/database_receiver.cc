@@ -89,13 +89,15 @@ std::vector<wire::DatabaseHeld> DatabaseReceiver::list_held() {
   observers_.catch_up = CatchUp();
   for (auto& [name, incoming] : incoming_) incoming.told = Position();
   for (const std::shared_ptr<Database>& database : store_.all()) {
+    // Before the position, which a demotion on another thread may still move.
+    const auto known = incoming_.find(database->name());
+    const bool is_settled = known != incoming_.end() && known->second.queue.is_settled();
     DatabaseInfo info = database->info();
     if (info.state == DatabaseState::kStopped || info.received == Position()) continue;
     if (source_.is_fetch() && missing.erase(info.name) == 0) continue;
     held.push_back({info.name, info.id, info.received});
-    Incoming& incoming = this->incoming(info.name);
-    incoming.told = info.received;
-    observers_.catch_up.told(held.back(), info.state == DatabaseState::kReady && incoming.queue.is_settled());
+    incoming(info.name).told = info.received;
+    observers_.catch_up.told(held.back(), is_settled && info.state == DatabaseState::kReady);
   }
   for (const std::string& name : missing) {
     held.push_back({name, DatabaseId(), Position()});
