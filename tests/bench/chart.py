@@ -7,7 +7,7 @@ import sys
 
 Panel = collections.namedtuple("Panel", "title baseline workloads columns")
 PANELS = (
-    Panel("Three nodes that wait until a quorum has synced, as a ratio to PostgreSQL with two standbys. Longer is faster.",
+    Panel("Three nodes of which a quorum syncs, as a ratio to PostgreSQL with two standbys. Longer is faster.",
           "PostgreSQL",
           {"web_read_32": "web: read, 32 clients", "web_write_32": "web: write, 32 clients",
            "web_write_1": "web: write, one client", "synced_1": "embedded: commit, 1 writer",
