@@ -40,7 +40,7 @@ void SenderSet::begin() {
 
 bool SenderSet::begin_next_slice() {
   const size_t count = std::min(put_off_.size(), kStreamsInSlice);
-  for (size_t i = 0; i < count; ++i) begin_put_off(put_off_.begin()->first);
+  for (size_t i = 0; i < count && !put_off_.empty(); ++i) begin_put_off(put_off_.begin()->first);
   return count != 0;
 }
 
