@@ -179,11 +179,14 @@ constexpr KeyReference kKeyReferences[] = {
      "What waits: each `commit`, or each `response` of the proxy and `litefs sync`. With `group` both wait, and the "
      "commits of an embedded node share round trips."},
     {"application.health-url", kNewKey, "", "",
-     "An `http://` URL of this node's application, which the node asks every second. A status from 200 to 399 is a "
-     "good answer."},
+     "An `http://` URL of this node's application, or a path at `proxy.target`. The node asks it every second. A "
+     "status from 200 to 399 is a good answer."},
     {"application.health-timeout", kNewKey, "30s", "",
      "How long the application may go without a good answer before it counts as failing."},
-    {"application.start-timeout", kNewKey, "5m", "", "How long the application may take for its first good answer."},
+    {"application.start-timeout", kNewKey, "5m", "",
+     "How long the application may take for its first good answer. `litefs handoff` and `litefs app` wait as long."},
+    {"application.compare", kNewKey, "", "its program, the files that its arguments name, and its source files",
+     "The files and directories that must be the same on each standby. `none` compares nothing."},
     {"application.freeze-timeout", kNewKey, "30s", "",
      "How long after the lease's end an application with `if-primary` may stay frozen. With `0` it is killed at once."},
     {"application.local-databases", kNewKey, "", "",
@@ -207,7 +210,11 @@ constexpr KeyReference kKeyReferences[] = {
     {"changes.max-size", kNewKey, "1GiB", "",
      "About how much of each database's events is kept; at most a tenth of the disk. Beyond it, the oldest go early."},
     {"proxy.addr", kLiteFsKey, "", "", "Where the proxy listens, such as `:8080`."},
-    {"proxy.target", kLiteFsKey, "", "", "Where this node's application listens, such as `localhost:8081`."},
+    {"proxy.target", kLiteFsKey, "", "",
+     "Where this node's application listens, such as `localhost:8081` or `unix:/run/app.sock`."},
+    {"proxy.balancers", kNewKey, "", "",
+     "The addresses or networks of your load balancers, such as `10.0.0.0/24`. Their `X-Forwarded-For` passes "
+     "unchanged."},
     {"proxy.db", kLiteFsKey, "", "",
      "The databases that reads wait for: a name, a glob, or a list of them. Not needed with `standby`."},
     {"proxy.passthrough", kLiteFsKey, "", "",

@@ -81,6 +81,10 @@ struct ExecCommand {
 
 // How the node watches its application (node/failover/application_fitness.h, standby_server.h).
 struct ApplicationOptions {
+  static constexpr size_t kComparedMax = 16;
+
+  // With the standbys (tools/daemon/installation_survey.h). Nothing: the node finds the paths itself.
+  std::optional<std::vector<std::string>> compared{};
   HostPort health_address{};
   std::string health_path{};           // with its query; empty: there is no health URL
   int64_t health_timeout_ms = 30'000;  // without a good answer, until the application counts as failed

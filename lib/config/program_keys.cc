@@ -38,6 +38,7 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"application.health-timeout", &ProgramKeys::set_application_timeout},
       {"application.start-timeout", &ProgramKeys::set_application_timeout},
       {"application.freeze-timeout", &ProgramKeys::set_application_timeout},
+      {"application.compare", &ProgramKeys::set_compared},
       {"user", &ProgramKeys::set_user},
       {"exit-on-error", &ProgramKeys::set_switch},
       {"skip-sync", &ProgramKeys::set_switch},
@@ -103,11 +104,15 @@ Status ProgramKeys::set_health_url(const std::string& key, const YamlNode& value
   static constexpr std::string_view kScheme = "http://";
   const std::string url = TRY(reader_.text(key, value));
   if (url.empty()) return {};
+  const bool is_plain = std::none_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c > '~'; });
+  if (is_plain && url.starts_with('/')) {
+    options_.application.health_path = url;  // finish() gives it the address
+    return {};
+  }
   const size_t path_at = std::min(url.find_first_of("/?", kScheme.size()), url.size());
   const std::string origin = url.substr(0, path_at), path = url.substr(path_at);
   const bool has_port = origin.find_last_of(":]") > kScheme.size() && !origin.ends_with(']');
   const Result<HostPort> address = parse_http_url(has_port ? origin : origin + ":80");
-  const bool is_plain = std::none_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c > '~'; });
   if (!url.starts_with(kScheme) || !address.ok() || !is_plain || origin.find('@') != std::string::npos) {
     return reader_.at(value.line, key, "is not a URL like http://localhost:3000/health, without TLS, a user or spaces");
   }
@@ -125,6 +130,15 @@ Status ProgramKeys::set_application_timeout(const std::string& key, const YamlNo
   }
   if (ms < kHealthTimeoutMinMs) return reader_.at(value.line, key, "is under 1s");
   (key == "application.start-timeout" ? application.start_timeout_ms : application.health_timeout_ms) = ms;
+  return {};
+}
+
+Status ProgramKeys::set_compared(const std::string& key, const YamlNode& value) {
+  std::vector<std::string> paths = TRY(reader_.texts(key, value));
+  if (paths.size() > ApplicationOptions::kComparedMax)
+    return reader_.at(value.line, key, "has over " + std::to_string(ApplicationOptions::kComparedMax) + " paths");
+  if (paths == std::vector<std::string>{"none"}) paths.clear();
+  options_.application.compared = std::move(paths);
   return {};
 }
 
@@ -351,7 +365,14 @@ Status ProgramKeys::set_in_command(ExecCommand& command, const YamlNode::Entry& 
 }
 
 void ProgramKeys::finish() {
-  const ApplicationOptions& application = options_.application;
+  ApplicationOptions& application = options_.application;
+  if (!application.health_path.empty() && application.health_address == HostPort()) {
+    application.health_address = options_.proxy.target;
+    if (!options_.proxy.is_wanted()) {
+      reader_.report(reader_.at(reader_.line_of("application.health-url"), "application.health-url",
+                                "is not a URL like http://localhost:3000/health, and no proxy.target has that path"));
+    }
+  }
   if (!application.health_path.empty() && application.health_address.port == options_.proxy.listen.port &&
       application.health_address != options_.proxy.target) {
     reader_.report(reader_.at(reader_.line_of("application.health-url"), "application.health-url",

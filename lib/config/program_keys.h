@@ -26,6 +26,7 @@ class ProgramKeys {
  private:
   Status set_exec(const std::string& key, const YamlNode& value);
   Status set_preload(const std::string& key, const YamlNode& value);
+  Status set_compared(const std::string& key, const YamlNode& value);
   Status set_health_url(const std::string& key, const YamlNode& value);
   Status set_application_timeout(const std::string& key, const YamlNode& value);
   Status set_user(const std::string& key, const YamlNode& value);

@@ -14,6 +14,19 @@ Status ProxyKeys::set_address(const std::string& key, const YamlNode& value) {
   return {};
 }
 
+Status ProxyKeys::set_target(const std::string& key, const YamlNode& value) {
+  if (!TRY(reader_.text(key, value)).starts_with(kUnixScheme)) return set_address<&ProxyOptions::target>(key, value);
+  options_.proxy.target = TRY(reader_.parsed(key, value, parse_application_address));
+  return {};
+}
+
+Status ProxyKeys::set_balancers(const std::string& key, const YamlNode& value) {
+  const bool is_list = value.kind == YamlNode::Kind::kList;
+  for (size_t i = 0; i < (is_list ? value.items.size() : 1); i++)
+    options_.proxy.balancers.push_back(TRY(reader_.parsed(key, is_list ? value.items[i] : value, AddressRange::parse)));
+  return {};
+}
+
 // One value is one item, with any commas: names and paths may have them.
 template <std::vector<std::string> ProxyOptions::*field>
 Status ProxyKeys::set_list(const std::string& key, const YamlNode& value) {
@@ -86,7 +99,8 @@ Result<ScopeRule> ProxyKeys::read_scope(const std::string& key, const YamlNode& 
 const std::vector<ProxyKeys::Key>& ProxyKeys::keys() {
   static const std::vector<Key> kKeys = {
       {"proxy.addr", &ProxyKeys::set_address<&ProxyOptions::listen>},
-      {"proxy.target", &ProxyKeys::set_address<&ProxyOptions::target>},
+      {"proxy.target", &ProxyKeys::set_target},
+      {"proxy.balancers", &ProxyKeys::set_balancers},
       {"proxy.db", &ProxyKeys::set_list<&ProxyOptions::databases>},
       {"proxy.passthrough", &ProxyKeys::set_list<&ProxyOptions::passthrough>},
       {"proxy.always-forward", &ProxyKeys::set_list<&ProxyOptions::always_forward>},

@@ -29,6 +29,8 @@ class ProxyKeys {
   template <bool ProxyOptions::*field>
   Status set_switch(const std::string& key, const YamlNode& value);
   Status set_connections(const std::string& key, const YamlNode& value);
+  Status set_target(const std::string& key, const YamlNode& value);
+  Status set_balancers(const std::string& key, const YamlNode& value);
   Status set_scopes(const std::string& key, const YamlNode& value);
   Result<ScopeRule> read_scope(const std::string& key, const YamlNode& item);
   Error wrong(const std::string& key, const std::string& why) const;

@@ -28,6 +28,7 @@ struct ProxyOptions {
   std::vector<std::string> passthrough{};
   std::vector<std::string> always_forward{};
   std::vector<ScopeRule> scopes{};  // the first that matches counts
+  std::vector<AddressRange> balancers{};
   size_t connections_max = 4096;
   bool standby = false;  // the application runs on the primary alone
   bool fly_replay = false;
@@ -43,7 +44,7 @@ struct ProxyOptions {
   int64_t write_ms = 0;
   int64_t idle_ms = 620'000;  // longer than Google's and Amazon's load balancers keep a connection
 
-  bool is_wanted() const { return target.port != 0; }
+  bool is_wanted() const { return target.port != 0 || target.is_unix(); }
   bool operator==(const ProxyOptions&) const = default;
 };
 

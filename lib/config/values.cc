@@ -221,6 +221,16 @@ Result<HostPort> parse_listen_address(const std::string& text) {
   return parse_host_port(text, ":20202 (all addresses) or 127.0.0.1:20202");
 }
 
+Result<HostPort> parse_application_address(const std::string& text) {
+  constexpr size_t kSocketPathBytesMax = 107;
+  if (!text.starts_with(kUnixScheme)) return parse_listen_address(text);
+  const std::string path = text.substr(kUnixScheme.size());
+  if (path.starts_with('/') && path.size() <= kSocketPathBytesMax) return HostPort{text, 0};
+  Result<HostPort> named_so = parse_listen_address(text);  // a host may be called "unix"
+  if (named_so.ok()) return named_so;
+  return invalid_value(quoted(text) + " is not like unix:/run/app.sock, with an absolute path of up to 107 bytes");
+}
+
 Result<HostPort> parse_http_url(const std::string& text) {
   static const std::string kScheme = "http://", kShape = "http://host:20202";
   if (!text.starts_with(kScheme) && !text.starts_with("https://")) {

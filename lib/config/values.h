@@ -38,6 +38,8 @@ Result<uint32_t> parse_file_mode(const std::string& text);
 
 // "host:port", ":port" or "[ipv6]:port".
 Result<HostPort> parse_listen_address(const std::string& text);
+// The same, or "unix:/PATH".
+Result<HostPort> parse_application_address(const std::string& text);
 // "http://host:port", with nothing but a slash after it. "https://" names the same node: `security` decides about TLS.
 Result<HostPort> parse_http_url(const std::string& text);
 

@@ -474,6 +474,7 @@ void Keeper::rest(KeeperReport& report, bool has_succeeded) {
   report.lost_count = mirror_.lost().count();
   report.last_lost = mirror_.lost().last();
   report.last_stray = mirror_.strays().last();
+  report.undone = mirror_.strays().recent();
   // An idle keeper writes nothing, so that a disk can sleep.
   if (followed_ && to_place_.empty() && now_ms - worked_ms_ <= kArchiveOpenMs) {
     KeeperNote::Content content = note_.content();

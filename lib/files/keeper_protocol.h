@@ -75,6 +75,7 @@ struct KeeperReport {
   uint64_t lost_count = 0;
   std::string last_lost{};
   std::string last_stray{};
+  std::string undone{};  // StrayChanges::recent()
 
   bool operator==(const KeeperReport&) const = default;
   Bytes encode() const;

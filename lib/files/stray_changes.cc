@@ -41,6 +41,7 @@ void StrayChanges::count(const std::string& path, Seen& seen) {
   if (duty_ >= Duty::kLearn && seen.stamp) ++seen.times;
   if (duty_ < Duty::kTell) return;
   last_ = parts_.tree.shown(path);
+  if (!is_log && !is_routine) vital_ = {last_, steady_ms() + kRoutineWarningMs};
   if ((!is_log && !is_routine) || (steady_ms() < warns_until_ms_ && last_ != routine_)) return;
   routine_ = last_;
   warns_until_ms_ = steady_ms() + kRoutineWarningMs;
@@ -61,6 +62,10 @@ void StrayChanges::end_look() {
   }
   parts_.queue.set_strays_counted(hears_all);
   parts_.queue.answer_look(look_);
+}
+
+std::string StrayChanges::recent() const {
+  return duty_ >= Duty::kTell && steady_ms() < vital_.second ? vital_.first : "";
 }
 
 std::string StrayChanges::warning() const {

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <utility>
 
 #include "files/copier.h"
 
@@ -46,6 +47,8 @@ class StrayChanges {
   const std::string& last() const { return last_; }
   // For the status, for a while after a log's or a routine change. Empty: there has been none.
   std::string warning() const;
+  // The last file that is neither a log nor a cache, for ten minutes after its change. Else empty.
+  std::string recent() const;
 
  private:
   struct Seen {
@@ -61,7 +64,8 @@ class StrayChanges {
   uint64_t look_ = 0;
   std::map<std::string, Seen> seen_;
   std::string last_;
-  std::string routine_;  // the path that the warning names
+  std::pair<std::string, int64_t> vital_;  // recent(), and until when
+  std::string routine_;                    // the path that the warning names
   int64_t warns_until_ms_ = 0;
 };
 

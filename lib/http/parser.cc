@@ -46,7 +46,9 @@ struct HttpParser::State {
   static State& of(llhttp_t* parser) { return *static_cast<State*>(parser->data); }
   static llhttp_settings_t make_settings();
   void begin_message();
+  Status read_line(ByteView& input);
   Status read_head(ByteView& input);
+  Status read_chunk_size(ByteView& input);
   Status check_start_line() const;
   void adapt_request_line();
   void adapt_header_line();
@@ -64,12 +66,13 @@ struct HttpParser::State {
   ResponseHead response;
   BodyLength body_bytes;
   ByteView body;
-  std::string line;         // of the head, as far as it has come
-  std::string length_line;  // a response's Content-Length
+  std::string line;         // of the head or a chunk's size, as far as it has come
+  std::string length_line;  // a response's Content-Length, which llhttp gets at the end of the head
   size_t line_bytes = 0;    // since the message, its body or a chunk's end began
   uint8_t last_line_byte = 0;
   bool has_start_line = false;
   bool is_in_name = false;
+  bool is_at_chunk_size = false;
   bool keeps_alive = false;
   bool is_chunked = false;
   bool answers_head = false;
@@ -113,7 +116,10 @@ llhttp_settings_t HttpParser::State::make_settings() {
     of(parser).body = as_bytes(std::string_view(at, bytes));
     return 0;
   };
-  settings.on_chunk_complete = [](llhttp_t*) -> int { return HPE_PAUSED; };
+  settings.on_chunk_complete = [](llhttp_t* parser) -> int {
+    of(parser).is_at_chunk_size = true;
+    return HPE_PAUSED;
+  };
   settings.on_message_complete = [](llhttp_t* parser) -> int {
     of(parser).phase = Phase::kEnded;
     return HPE_PAUSED;
@@ -125,6 +131,7 @@ void HttpParser::State::begin_message() {
   static const llhttp_settings_t kSettings = make_settings();
   llhttp_init(&llhttp, kind == Kind::kRequests ? HTTP_REQUEST : HTTP_RESPONSE, &kSettings);
   llhttp.data = this;
+  llhttp_set_lenient_headers(&llhttp, kind == Kind::kResponses);
   phase = Phase::kHead;
   request = {};
   response = {};
@@ -148,13 +155,19 @@ Status HttpParser::State::check_lines(ByteView bytes) {
 }
 
 // Takes input up to the end of a line.
-Status HttpParser::State::read_head(ByteView& input) {
+Status HttpParser::State::read_line(ByteView& input) {
   const ByteView allowed = input.first(std::min(input.size(), kHeadBytesMax + 1 - line_bytes));
   const size_t line_end = static_cast<size_t>(std::find(allowed.begin(), allowed.end(), '\n') - allowed.begin());
   const ByteView taken = allowed.first(std::min(line_end + 1, allowed.size()));
   input = input.subspan(taken.size());
-  TRY(check_lines(taken));
+  const size_t from = line.size();
   line.append(reinterpret_cast<const char*>(taken.data()), taken.size());
+  if (kind == Kind::kResponses && line.ends_with('\n') && !line.ends_with("\r\n")) line.insert(line.size() - 1, "\r");
+  return check_lines(as_bytes(line).subspan(from));
+}
+
+Status HttpParser::State::read_head(ByteView& input) {
+  TRY(read_line(input));
   const bool is_empty = line.starts_with('\r');
   if (!has_start_line && !is_empty) TRY(check_start_line());
   if (!line.ends_with('\n')) return {};
@@ -162,9 +175,21 @@ Status HttpParser::State::read_head(ByteView& input) {
     adapt_header_line();
   } else if (!is_empty && kind == Kind::kRequests) {
     adapt_request_line();
+  } else if (is_empty && !headers().find("Transfer-Encoding")) {
+    line.insert(0, std::exchange(length_line, ""));
   }
   TRY(execute(as_bytes(line)));
   line.clear();
+  return {};
+}
+
+Status HttpParser::State::read_chunk_size(ByteView& input) {
+  TRY(read_line(input));
+  if (!line.ends_with('\n')) return {};
+  is_at_chunk_size = false;
+  const std::string size(without_blanks_around(std::string_view(line).substr(0, line.find_first_of(";\r"))));
+  line.clear();
+  TRY(execute(as_bytes(size + "\r\n")));
   return {};
 }
 
@@ -194,11 +219,14 @@ void HttpParser::State::adapt_request_line() {
 // llhttp refuses a tab behind a length, and a length that is repeated (RFC 9110 sections 5.5 and 8.6).
 void HttpParser::State::adapt_header_line() {
   constexpr std::string_view kLength = "Content-Length:";
+  if (kind == Kind::kResponses) std::ranges::replace(line, '\0', ' ');
   if (!equal_but_for_case(std::string_view(line).substr(0, kLength.size()), kLength)) return;
   const std::string value(
       without_blanks_around(std::string_view(line).substr(kLength.size(), line.size() - kLength.size() - 2)));
   line = line.substr(0, kLength.size()) + " " + value + "\r\n";
-  if (kind == Kind::kResponses && equal_but_for_case(std::exchange(length_line, line), line)) line.clear();
+  if (kind == Kind::kRequests) return;
+  if (!equal_but_for_case(length_line, line)) length_line += line;
+  line.clear();
 }
 
 // Answers how many bytes llhttp has taken.
@@ -214,6 +242,11 @@ Result<size_t> HttpParser::State::execute(ByteView input) {
 }
 
 Status HttpParser::State::read_body(ByteView& input) {
+  if (kind == Kind::kResponses && is_at_chunk_size) {
+    if (llhttp_get_errno(&llhttp) != HPE_PAUSED) return read_chunk_size(input);
+    TRY(execute({}));  // the message may have ended
+    return {};
+  }
   const size_t bytes = TRY(execute(input));
   const ByteView taken = input.first(bytes);
   input = input.subspan(bytes);
@@ -227,14 +260,13 @@ Status HttpParser::State::read_body(ByteView& input) {
 Status HttpParser::State::finish_head() {
   if (llhttp.http_major != 1) return Error(ErrorCode::kUnsupported, "only HTTP/1.0 and HTTP/1.1 are spoken here");
   for (HttpHeader& header : headers().all) {
-    if (header.name.empty() || header.name.find(' ') != header.name.npos)
-      return malformed("a header's name is no word");
+    if (header.name.empty() || !is_token(header.name)) return malformed("a header's name is no word");
     header.value.resize(header.value.find_last_not_of(" \t") + 1);
   }
   const size_t lengths = count_headers(headers(), "Content-Length");
   const size_t encodings = count_headers(headers(), "Transfer-Encoding");
   if (lengths + encodings > 1) return malformed("more than one Content-Length or Transfer-Encoding");
-  is_chunked = llhttp.flags & F_CHUNKED;
+  is_at_chunk_size = is_chunked = llhttp.flags & F_CHUNKED;
   if (encodings > 0 && !(is_chunked && equal_but_for_case(headers().get("Transfer-Encoding"), "chunked"))) {
     return Error(ErrorCode::kUnsupported, "the only Transfer-Encoding that is understood here is chunked");
   }
@@ -245,7 +277,7 @@ Status HttpParser::State::finish_head() {
     response.status = llhttp.status_code;
     if (response.status < 100) return malformed("the status is below 100");
   }
-  keeps_alive = llhttp_should_keep_alive(&llhttp);
+  keeps_alive = llhttp_should_keep_alive(&llhttp) && length_line.empty();  // RFC 9112 section 6.3
   line_bytes = 0;
   phase = body_bytes == 0u || answers_head || !response.may_have_body() ? Phase::kEnded : Phase::kBody;
   return {};

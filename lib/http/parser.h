@@ -5,7 +5,10 @@
 // Each message is kHead, any number of kBody, and kEnd. A response with a status of 1xx is a message of its own.
 // Trailers are dropped. What two parsers could take differently is refused, whatever the version of llhttp allows: a
 // bare CR or LF, a folded line, two lengths, a length beside a Transfer-Encoding, any such encoding but "chunked".
-// A response may repeat its length. Any token is a method. Bytes above 127 in a target are percent-encoded.
+// Any token is a method. Bytes above 127 in a target are percent-encoded.
+//
+// A response is framed anew before it is passed on, so it may have the flaws that browsers accept: a bare LF in its
+// head, a repeated length, a length beside chunks, blanks after a chunk's size, control characters in a value.
 // Thread rule: one thread at a time.
 #pragma once
 

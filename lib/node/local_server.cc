@@ -96,6 +96,7 @@ void LocalServer::answer(Stream* program, const std::string& line, const std::we
     }
     case Kind::kPromote:
     case Kind::kHandoff:
+    case Kind::kApp:
     case Kind::kCluster: return start_task(program, [&](Done done) { ask_roles(request, std::move(done)); });
   }
 }
@@ -176,6 +177,7 @@ void LocalServer::start_task(Stream* program, const std::function<void(Done done
 void LocalServer::ask_roles(const LocalRequest& request, Done done) {
   if (request.kind == LocalRequest::Kind::kPromote) return handlers_.roles.promote(request.argument == kForce, done);
   if (request.kind == LocalRequest::Kind::kHandoff) return handlers_.roles.hand_off(request.argument, done);
+  if (request.kind == LocalRequest::Kind::kApp) return handlers_.roles.control_application(request.argument, done);
   std::istringstream in(request.argument);
   const std::vector<std::string> words(std::istream_iterator<std::string>(in), {});
   if (words.empty() || words[0] != "list") return handlers_.roles.change_cluster(words, done);

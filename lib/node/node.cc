@@ -315,6 +315,7 @@ Status Node::make_roles(const RoleParts& parts) {
   settings.left = [this](const RoleDeparture& departure) { incidents_->primary_left(departure); };
   settings.before_lease_passes = [this] { outputs_->confirm_handoff(); };
   settings.guard_reported = [this](uint64_t guard, std::string_view line) { incidents_->take_report(guard, line); };
+  settings.situation = [this] { return incidents_->situation(); };
   settings.before_writes = [this] {
     const bool is_noted = was_primary_ || options_.candidate || mounted_device_ == 0;
     const Status noted = is_noted ? Status() : note_mount(true);

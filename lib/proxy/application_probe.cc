@@ -6,8 +6,8 @@ void ApplicationProbe::ask(Answer answer) {
   if (loop_.now_ms() < valid_until_ms_) return answer(listens_);
   waiting_.push_back(std::move(answer));
   if (dial_) return;
-  dial_ =
-      loop_.connect(address_, kConnectMs, [this](const Result<std::unique_ptr<Stream>>& made) { finish(made.ok()); });
+  const auto connected = [this](const Result<std::unique_ptr<Stream>>& made) { finish(made.ok()); };
+  dial_ = loop_.connect_to_application(address_, kConnectMs, connected);
 }
 
 void ApplicationProbe::finish(bool listens) {

@@ -3,7 +3,7 @@
 //    is at hand. Up to here no application has seen anything.
 // 3. The request is sent. A node that is not the primary says so, which leads back to 2; a long body waits for that
 //    node's "100 Continue", and a body that the client holds back for the application's. A request whose ticket has
-//    been withdrawn (tickets.h) also goes back to 2. After any other failure only a read does, once.
+//    been withdrawn (tickets.h) also goes back to 2. After any other failure only a read may, once.
 // 4. On the node whose application has answered, the response to a write is held until its cookie is made. With
 //    durability.at: response, each part of any response is held until it has passed the output gate.
 //    With files.dir, a replica holds the response to a read until it knows that no file has changed. Else it drops the
@@ -109,7 +109,7 @@ void Passage::start() {
   request_.headers.remove(kClientExpectsHeader);
   request_.headers.remove(kWithdrawHeader);
   name_client();
-  if (from_ == From::kClient) add_forwarded_headers(request_.headers, exchange_->peer());
+  if (from_ == From::kClient) name_visitor();
   if (!keeps_body_ || request_.body_bytes == 0u) return route();
   exchange_->read_body([this](ByteView part) { ByteWriter(kept_body_).bytes(part); },
                        [this] { shared_from_this()->route(); });
@@ -125,6 +125,20 @@ void Passage::name_client() {
   }
   for (const char* name : {"Cookie", "Authorization", "X-Forwarded-For", "Forwarded", "X-Real-IP"})
     client_.user = client_.user * 31 + std::hash<std::string_view>()(request_.headers.get(name));
+}
+
+void Passage::name_visitor() {
+  const std::string peer = address_of_peer(exchange_->peer());
+  const auto has_peer = [&](const AddressRange& range) { return range.contains(peer); };
+  const bool is_balancer = std::ranges::any_of(parts_.options.balancers, has_peer);
+  const bool is_named = is_balancer && !request_.headers.get("X-Forwarded-For").empty();
+  add_forwarded_headers(request_.headers, is_named ? "" : peer);
+  if (!is_balancer || is_named || request_.body_bytes == 0u) return;
+  client_ = {};  // the connection may be that of many visitors
+  parts_.repeats
+      .line(LogLevel::kWarning, "a load balancer sets no X-Forwarded-For, so all its visitors have one address",
+            "balancer", "", parts_.loop.now_ms())
+      .kv("balancer", peer);
 }
 
 void Passage::route() {
@@ -230,6 +244,8 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
     return fail(503, "Proxy error: no primary available", last_failure_.empty() ? "none is known" : last_failure_);
   }
   if (awaited == Awaited::kApplication && waited_ms >= options.target_wait_ms) {
+    if (parts_.node.application().is_held)
+      return fail(503, "Proxy error: the application is stopped for maintenance", "'litefs app start' starts it");
     return fail(502, "Proxy error: the application takes no connection at proxy.target", last_failure_);
   }
   look_again_and_again();
@@ -267,6 +283,10 @@ void Passage::watch_primary() {
   const bool may_go_on = sent_.is_endless ? !is_replaced : has_moved;
   int64_t wait_ms = parts_.options.primary_wait_ms;
   if (is_replaced && (parts_.options.standby || sent_.is_endless)) wait_ms = std::min(wait_ms, kFormerActiveWaitMs);
+  if (!is_replaced && parts_.node.lag_ms() >= kDoubtfulLagMs) sent_.was_primary_silent = true;
+  if (has_moved || (is_primary && parts_.node.lag_ms().value_or(INT64_MAX) < kDoubtfulLagMs))
+    sent_.was_primary_silent = false;
+  if (is_replaced && sent_.was_primary_silent) wait_ms = -1;
   if (is_primary || (phase_ == Phase::kAnswered && may_go_on)) {
     sent_.primary_seen_ms = parts_.loop.now_ms();
   } else if (parts_.loop.now_ms() - sent_.primary_seen_ms > wait_ms) {
@@ -308,7 +328,7 @@ void Passage::send(RequestGate::Ticket ticket) {
   sent_ = {.at_ms = parts_.loop.now_ms(), .primary_seen_ms = parts_.loop.now_ms()};
   // A health check on a passthrough path must not fail because the replicas or the bucket are away.
   const bool is_exempt = kind_ == Kind::kPassthrough && is_get_or_head(request_);
-  sent_.streak = parts_.node.application().streak;
+  sent_.application = parts_.node.application();
   if (!is_node && !is_exempt) sent_.stamp = parts_.node.outputs().stamp();
   sent_.refused_files = parts_.refused_files();
   if (!is_node) {
@@ -383,20 +403,31 @@ void Passage::upstream_failed(const Error& error) {
   held_.clear();
   if (!is_node && phase_ == Phase::kSent) timer_.reset();
   if (!is_node && phase_ == Phase::kUnsent) parts_.counts.is_target_reached = false;
+  if (phase_ == Phase::kUnsent && !is_node && waiting_.needs_same_run) return fail_unanswered(false);
   if (phase_ == Phase::kUnsent) return wait_for(is_node ? Awaited::kPrimary : Awaited::kApplication);
-  const bool is_harmless = kind_ != Kind::kWrite && is_get_or_head(request_);
-  if (phase_ == Phase::kSent && is_harmless && !is_streaming_ && (is_node || parts_.options.standby || upstream->may_have_been_stale()) &&
-      !std::exchange(is_repeated_, true)) {
+  if (phase_ == Phase::kSent && repeats_read(*upstream)) {
     phase_ = Phase::kUnsent;
     return route();
   }
-  if (phase_ == Phase::kSent && client_.number != 0 && !is_node && upstream->may_have_been_stale())
+  if (phase_ == Phase::kSent && client_.number != 0 && upstream->may_have_been_stale() && upstream->is_request_unread())
     return pass_on_close();
   // A node that has been silent for so long would not answer a withdrawal either.
   if (phase_ != Phase::kSent || upstream->open_ticket() == 0 || error.code() == ErrorCode::kTimedOut)
     return fail_unanswered(is_node);
   parts_.pool.drop(upstream->destination());
   if (!sent_.withdrawal) withdraw(*upstream);
+}
+
+// A read may be what has ended the application. So it goes to a later run only if that cannot be the case.
+bool Passage::repeats_read(const Upstream& failed) {
+  if (kind_ == Kind::kWrite || !is_get_or_head(request_) || is_streaming_ || std::exchange(is_repeated_, true))
+    return false;
+  const bool is_ended_by_node =
+      parts_.options.standby && (parts_.node.application().stops != sent_.application.stops ||
+                                 !parts_.node.commits().has_lease() || parts_.stage != ProxyStage::kServing);
+  if (failed.destination().is_node || failed.is_request_unread() || is_ended_by_node) return true;
+  waiting_.needs_same_run = failed.may_have_been_stale();
+  return waiting_.needs_same_run;
 }
 
 void Passage::fail_unanswered(bool is_node) {
@@ -406,8 +437,8 @@ void Passage::fail_unanswered(bool is_node) {
        last_failure_);
 }
 
-// The application has closed a connection between two requests, as one does that replaces its workers. The client sees
-// the same on its own connection, and knows whether it may repeat the request. A 502 would be shown to its user.
+// The application has closed a connection without reading the request, as one does that replaces its workers. The
+// client sees the same on its own connection, and may repeat the request. A 502 would be shown to its user.
 void Passage::pass_on_close() {
   release_upstream();
   trace("has met the close of a kept connection");
@@ -443,6 +474,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     parts_.counts.unanswered = 0;
   }
   sent_.is_success = head.status >= 200 && head.status < 300;
+  if (sent_.is_success) interim_response({.status = 100});  // RFC 9110 section 10.1.1: it may read the body later
   is_node ? timer_->start(kWatchResponseEveryMs, kWatchResponseEveryMs) : timer_.reset();
   is_tunnel_ = head.status == 101;
   if (is_tunnel_ && !request_.wants_upgrade)
@@ -574,7 +606,7 @@ bool Passage::awaits_thaw(uint64_t number, const Error& why) {
   const ApplicationState application = parts_.node.application();
   const bool is_late =
       why.code() == ErrorCode::kReadOnly || application.is_suspended || !parts_.node.commits().has_lease();
-  const bool may_thaw = parts_.options.standby ? is_late && application.streak == sent_.streak
+  const bool may_thaw = parts_.options.standby ? is_late && application.streak == sent_.application.streak
                                                : why.code() == ErrorCode::kReadOnly && may_outlast_term();
   if (!may_thaw) return false;
   if (!thaw_ || !held_.holds(thaw_->last_part)) {
@@ -591,7 +623,7 @@ void Passage::look_for_thaw() {
   // In this order: if the streak has not ended by now, the stamp's term belongs to it.
   const OutputGate::Stamp stamp = parts_.node.outputs().stamp();
   const ApplicationState application = parts_.node.application();
-  if (application.streak != sent_.streak || parts_.stage != ProxyStage::kServing ||
+  if (application.streak != sent_.application.streak || parts_.stage != ProxyStage::kServing ||
       parts_.loop.now_ms() - thaw_->since_ms >= parts_.options.primary_wait_ms) {
     return output_failed(thaw_->why);
   }

@@ -22,6 +22,9 @@ enum class ProxyStage { kServing, kWindingDown, kClosed };
 // Between nodes: this GET or HEAD is to be taken for a write, so that its cookie covers the files.
 inline constexpr const char* kWritesHeader = "Litefs-Writes";
 
+// From a client: this GET or HEAD is for this node's own application, as a container's probe is.
+inline constexpr const char* kLocalHeader = "Litefs-Local";
+
 inline bool is_get_or_head(const RequestHead& request) { return request.method == "GET" || request.method == "HEAD"; }
 
 // Tells another node's proxy that no application has seen its request.
@@ -119,7 +122,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr int64_t kLookEveryMs = 50;
   // Less often, as thousands of streams may be open.
   static constexpr int64_t kWatchResponseEveryMs = 500;
-  // A former primary has ended its application before another node became the primary. Only its last words may come.
+  // A primary that has handed off has ended its application before. Only its last words may come.
   static constexpr int64_t kFormerActiveWaitMs = 3000;
   // Not every application answers "Expect: 100-continue".
   static constexpr int64_t kContinueWaitMs = 500;
@@ -150,6 +153,8 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void send(RequestGate::Ticket ticket);
   void send_head_and_ask();
   void name_client();
+  void name_visitor();
+  bool repeats_read(const Upstream& failed);
   void pass_on_close();
   void stream_body(bool is_chunked);
   std::shared_ptr<Upstream> release_upstream();
@@ -200,6 +205,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     std::optional<int64_t> uncounted_since_ms{};  // the first wait_for(), until count_wait()
     std::optional<int64_t> connected_ms{};        // when the node was last seen to reach its primary
     StrayFiles::Change stray{};                   // during a run here, which has therefore been dropped
+    bool needs_same_run = false;                  // of the application, so it does not wait for a restart
     bool prefers_primary = false;                 // but does not wait for one
   };
   Waiting waiting_;
@@ -219,7 +225,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     std::optional<OutputGate::Stamp> stamp{};  // nothing: its response does not wait here
     std::vector<std::string> scope{""};        // the databases that the response waits for; an empty name is all
     uint64_t refused_files = 0;  // ProxyParts::refused_files() at that time
-    uint64_t streak = 0;                       // ApplicationState's
+    ApplicationState application{};
     std::optional<uint64_t> unasked_part{};    // the last that is held, if the output gate has not been asked for it
     std::optional<uint64_t> commit_count{};    // ProxyPositions', for a read that may write
     std::optional<Position> files{};           // ProxyPositions::position_of_files(), for such a read
@@ -229,6 +235,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
     RequestGate::Stream streamed_write{};
     std::shared_ptr<Withdrawal> withdrawal{};
     int64_t withdraws_at_ms = INT64_MAX;
+    bool was_primary_silent = false;
     bool awaits_cookie = false;
     bool is_success = false;
     bool is_endless = false;  // its response is a tunnel, or server-sent events

@@ -160,7 +160,8 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
   const std::string path = request.path();
   const bool reads = is_get_or_head(request);
   Passage::Kind kind = Passage::Kind::kWrite;
-  if (from == Passage::From::kClient && !options_.standby && matches_path(options_.passthrough, path)) {
+  const bool is_local = matches_path(options_.passthrough, path) || (reads && request.headers.find(kLocalHeader));
+  if (from == Passage::From::kClient && !options_.standby && is_local) {
     kind = Passage::Kind::kPassthrough;
   } else if (reads && path == kProxyHealthPath) {
     return answer_health(exchange);

@@ -65,12 +65,16 @@ void rewrite_for_next_hop(RequestHead& request) {
   }
 }
 
-void add_forwarded_headers(HttpHeaders& headers, const std::string& peer) {
+std::string address_of_peer(const std::string& peer) {
   constexpr std::string_view kIpv4InIpv6 = "::ffff:";
   const Result<HostPort> client = parse_address(peer);
   std::string host = client.ok() ? client.value().host : "unknown";
   if (host.starts_with(kIpv4InIpv6)) host.erase(0, kIpv4InIpv6.size());
-  headers.add("X-Forwarded-For", take_list(headers, "X-Forwarded-For") + host);
+  return host;
+}
+
+void add_forwarded_headers(HttpHeaders& headers, const std::string& client) {
+  if (!client.empty()) headers.add("X-Forwarded-For", take_list(headers, "X-Forwarded-For") + client);
   if (!headers.find("X-Forwarded-Host")) headers.add("X-Forwarded-Host", std::string(headers.get("Host")));
   if (!headers.find("X-Forwarded-Proto")) headers.add("X-Forwarded-Proto", "http");
 }

@@ -14,7 +14,9 @@ bool matches_path(const std::vector<std::string>& patterns, std::string_view pat
 void remove_hop_headers(HttpHeaders& headers, bool keeps_upgrade);
 // Makes a request's head that of the next connection. The body's framing is stated anew, as the parser has found it.
 void rewrite_for_next_hop(RequestHead& request);
-// `peer` is the client's "address:port".
-void add_forwarded_headers(HttpHeaders& headers, const std::string& peer);
+// The IP address in a connection's "address:port".
+std::string address_of_peer(const std::string& peer);
+// `client` is appended to X-Forwarded-For, unless it is empty.
+void add_forwarded_headers(HttpHeaders& headers, const std::string& client);
 
 }  // namespace litefs

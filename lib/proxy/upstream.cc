@@ -9,7 +9,7 @@ Upstream::Upstream(EventLoop& loop, Destination destination) : destination_(std:
     shared_from_this()->connected(std::move(stream));
   };
   dial_ = destination_.is_node ? loop.connect_to_node(destination_.address, kConnectMs, done)
-                               : loop.connect(destination_.address, kConnectMs, done);
+                               : loop.connect_to_application(destination_.address, kConnectMs, done);
   if (!destination_.is_node) return;
   greeting_limit_ = loop.timer([this] { shared_from_this()->fail(Error(ErrorCode::kTimedOut, "no answer in time")); });
   greeting_limit_->start(kConnectMs);
@@ -24,6 +24,8 @@ void Upstream::connected(Result<std::unique_ptr<Stream>> stream) {
   stream_->set_low_water(0);
   stream_->start({.on_data = [this](ByteView data) { shared_from_this()->received(data); },
                   .on_closed = [this](const Status& why) { shared_from_this()->closed(why); },
+                  .on_peer_end = destination_.is_node ? std::function<void()>()
+                                                      : [this] { shared_from_this()->peer_ended(); },
                   .on_drained =
                       [this] {
                         if (const auto user = user_.lock()) user->upstream_drained();
@@ -76,7 +78,15 @@ void Upstream::received(ByteView data) {
   }
 }
 
+// The kernel resets a connection that is closed with unread bytes, and acknowledges none that come after the close.
+void Upstream::peer_ended() {
+  is_request_unread_ = stream_->has_unacknowledged_bytes();
+  stream_->close();
+  closed({});
+}
+
 void Upstream::closed(const Status& why) {
+  if (!why.ok() && !destination_.is_node) is_request_unread_ = true;
   if (phase_ == Phase::kConnecting && (why.ok() || why.error().code() != ErrorCode::kInvalid)) {
     return fail(Error(ErrorCode::kUnavailable, "that node starts, stops, or has no proxy in its configuration"));
   }
@@ -97,9 +107,9 @@ void Upstream::fail(const Error& error) {
 // A machine that crashes closes no connection. If it becomes the primary again, it does so in a later epoch.
 bool UpstreamPool::is_usable(const Idle& idle) const {
   Upstream& upstream = *idle.upstream;
-  if (!upstream.is_ready() || loop_.now_ms() >= idle.until_ms || !upstream.stream().identity().is_node) return false;
-  if (upstream.owner().has_gone()) return false;
-  return !upstream.destination().is_node || (idle.epoch != Epoch() && idle.epoch == primary_epoch_());
+  if (!upstream.is_ready() || loop_.now_ms() >= idle.until_ms || upstream.owner().has_gone()) return false;
+  if (!upstream.destination().is_node) return true;
+  return upstream.stream().identity().is_node && idle.epoch != Epoch() && idle.epoch == primary_epoch_();
 }
 
 std::shared_ptr<Upstream> UpstreamPool::take(const Destination& destination, const ProxyClient& client) {

@@ -20,7 +20,7 @@ inline constexpr uint8_t kProxyPreface[8] = {0xf1, 'p', 'r', 'o', 'x', 'y', '1',
 inline constexpr uint8_t kProxyGreeting[1] = {0xf1};
 
 struct Destination {
-  std::string address{};  // "host:port"
+  std::string address{};  // "host:port", or an application's socket
   bool is_node = false;   // else it is the application
 
   bool operator==(const Destination&) const = default;
@@ -66,6 +66,8 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
   bool may_have_been_stale() const {
     return read_before_request_ > sizeof kProxyGreeting && stream_->bytes_read() == read_before_request_;
   }
+  // Whether the application has closed the connection without reading the whole request.
+  bool is_request_unread() const { return is_request_unread_ && stream_->bytes_read() == read_before_request_; }
   bool awaits_first_answer() const { return phase_ != Phase::kOver && (!stream_ || stream_->bytes_read() == 0); }
   // Some applications take a body that they do not read for a further request, and answer that. So a connection that
   // has carried a body serves no other client.
@@ -84,6 +86,7 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
   void connected(Result<std::unique_ptr<Stream>> stream);
   void become_ready();
   void received(ByteView data);
+  void peer_ended();
   void closed(const Status& why);
   void fail(const Error& error);
 
@@ -98,6 +101,7 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
   uint64_t read_before_request_ = 0;
   uint64_t ticket_ = 0;
   bool is_interim_ = false;
+  bool is_request_unread_ = false;
 };
 
 class UpstreamPool {

@@ -78,6 +78,7 @@ const Api::Route Api::kRoutes[] = {
     {"/events", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
     {"/promote", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
     {"/handoff", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.hand_off(exchange); }, true},
+    {"/app", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.control_app(exchange); }, true},
     {"/import", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
     {"/export", kReads, AccessRole::kRead,
@@ -277,6 +278,14 @@ Status Api::hand_off(const HttpExchangePtr& exchange) {
   return {};
 }
 
+Status Api::control_app(const HttpExchangePtr& exchange) {
+  const std::string action = exchange->request().query("action").value_or("");
+  if (action != "stop" && action != "start" && action != "restart")
+    return Error(ErrorCode::kInvalid, "action: is not stop, start or restart");
+  node_.requests().control_application(action, TRY(begin_told_request(exchange)));
+  return {};
+}
+
 Status Api::show_cluster(const HttpExchangePtr& exchange) {
   const std::optional<std::string> view = exchange->request().query("view");
   if (view && view != "text") return Error(ErrorCode::kInvalid, "view: is not 'text'");
@@ -303,14 +312,18 @@ Status Api::change_cluster(const HttpExchangePtr& exchange) {
   if (action != "init") TRY(require("node"));
   if (action == "join") TRY(require("cluster-id"));
   if (adds && TRY(parameter(*exchange, "non-voter", parse_bool)).value_or(false)) words.emplace_back("non-voter");
+  node_.requests().change_cluster(words, TRY(begin_told_request(exchange)));
+  return {};
+}
+
+// As the next one, for a request whose answer is a sentence.
+Result<std::function<void(Result<std::string>)>> Api::begin_told_request(const HttpExchangePtr& exchange) {
   if (role_requests_ == kRoleRequestsMax) return too_many("changes of the cluster");
   ++role_requests_;
-  const auto answer = [this, exchange](const Result<std::string>& done) {
+  return threads_.reply_to<Result<std::string>>([this, exchange](const Result<std::string>& done) {
     --role_requests_;
     exchange->respond_line(done.ok() ? 200 : 409, done.ok() ? done.value() : done.error().message());
-  };
-  node_.requests().change_cluster(words, threads_.reply_to<Result<std::string>>(answer));
-  return {};
+  });
 }
 
 // Answers what is to be called at its end.

@@ -50,6 +50,8 @@ class Api {
   Status status(const HttpExchangePtr& exchange);
   Status promote(const HttpExchangePtr& exchange);
   Status hand_off(const HttpExchangePtr& exchange);
+  Status control_app(const HttpExchangePtr& exchange);
+  Result<std::function<void(Result<std::string>)>> begin_told_request(const HttpExchangePtr& exchange);
   Status show_cluster(const HttpExchangePtr& exchange);
   Status change_cluster(const HttpExchangePtr& exchange);
   Result<std::function<void(Result<std::string>)>> begin_role_request(const HttpExchangePtr& exchange,

@@ -51,6 +51,15 @@ const routes = {
   },
   '/refuse': (_, response) => response.writeHead(413).end('too large'),
   '/raw': (request, _, query) => request.socket.end(query.get('text')),
+  '/early': (request, response) => {
+    response.writeHead(200).flushHeaders();
+    request.pipe(response);
+  },
+  // As a worker does that ends: it closes the connection with the next request unread.
+  '/deaf': (request, response) => request.resume().on('end', () => response.end(() => {
+    request.socket._handle.readStop();
+    setTimeout(() => request.socket.destroy(), 200);
+  })),
   // As a server does that closes an idle connection just when a request comes.
   '/stale': (request, response) =>
       request.socket.served > 1 ? count('dropped') && request.socket.destroy() : response.end(),
@@ -65,7 +74,7 @@ const server = http.createServer({maxHeaderSize: 1 << 17}, (request, response) =
   (routes[path] || describe)(request, response, new URLSearchParams(query));
 });
 server.on('checkContinue', (request, response) => {
-  if (request.url != '/refuse' && request.url != '/mute') response.writeContinue();
+  if (!['/refuse', '/mute', '/early'].includes(request.url)) response.writeContinue();
   server.emit('request', request, response);
 });
 server.keepAliveTimeout = server.headersTimeout = server.requestTimeout = 0;

@@ -10,7 +10,7 @@ import socket
 
 from support.case import main
 from support.node import until
-from support.proxied import ProxyCase, WebSocket, ask, later, read_to_end, response_of, seen, url
+from support.proxied import APPS, ProxyCase, WebSocket, ask, later, read_to_end, response_of, seen, url
 
 
 class Passing(ProxyCase):
@@ -141,9 +141,50 @@ class Passing(ProxyCase):
             keep(own)
             post(own, b"/refuse")
             self.assertEqual(post(own), b"1")
-            with self.assertRaises(ConnectionError):  # as without a proxy, and not as a 502
-                while True:
-                    self.assertEqual(post(own, b"/stale"), b"")
+            # The application has read it, so a browser must not see a close, after which it would send it again.
+            self.assertIn(b"may have been carried out", until(lambda: post(own, b"/stale")))
+
+    def test_a_request_that_the_application_has_not_read_is_left_to_the_client(self):
+        node, = self.proxied(1)
+        with self.assertRaises(ConnectionError):  # as without a proxy, and not as a 502
+            client = self.connect(node)
+            for _ in range(2):
+                client.sendall(b"GET /cached HTTP/1.1\r\n\r\n")
+                response_of(client).read()
+            while True:
+                for path in b"/deaf", b"/cached":
+                    client.sendall(b"POST %s HTTP/1.1\r\nContent-Length: 1\r\n\r\nx" % path)
+                    self.assertEqual((response := response_of(client)).status, 200, response.read())
+
+    def test_an_early_success_gets_the_body_that_the_client_has_held_back(self):
+        for node in self.proxied(2):
+            client = self.connect(node, b"POST /early HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
+            response = response_of(client)
+            client.sendall(b"hello")
+            self.assertEqual(response.read(), b"hello")
+
+    def test_only_a_named_balancer_speaks_for_its_visitors(self):
+        for balancers, wanted in ([], "10.0.0.7, 127.0.0.1"), (["10.1.0.0/16", "::1", "127.0.0.0/9"], "10.0.0.7"):
+            for node in self.proxied(2, {"balancers": balancers}):
+                response = ask(node, "/", "POST", headers={"X-Forwarded-For": "10.0.0.7"})
+                self.assertEqual(json.loads(response.body)["headers"]["x-forwarded-for"], wanted)
+        self.assertEqual(json.loads(ask(node, "/", "POST", b"x").body)["headers"]["x-forwarded-for"], "127.0.0.1")
+        node.until_logged("a load balancer sets no X-Forwarded-For")
+
+    def test_a_probe_reaches_its_own_node_by_a_header_and_a_form_does_not(self):
+        primary, replica = self.proxied(2, {"always-forward": ["/"]})
+        self.assertEqual([ask(replica, "/", method, headers={"Litefs-Local": "1"}).node for method in ("GET", "POST")],
+                         [replica.name, primary.name])
+
+    def test_the_application_may_listen_on_a_socket_in_a_directory(self):
+        node, = self.proxied(1, {"target": f"unix:{self.top}/app.sock"}, app=None)
+        self.assertEqual(ask(node, "/litefs/health").status, 503)
+        app = node.spawn(["node", APPS / "app.js", self.top / "app.sock", node.name, node.mount])
+        self.addCleanup(app.wait)
+        self.addCleanup(app.kill)
+        until(lambda: int(ask(node, "/served").text) > 1)
+        until(lambda: ask(node, "/litefs/health").status == 200)
+        self.assertRegex(node.litefs("doctor").stdout, "app.sock takes connections")
 
     def test_a_client_that_has_gone_unseen_makes_room(self):
         node, = self.proxied(1, {"max-connections": 1})

@@ -4,8 +4,11 @@
   POST /before/N   waits for the file CONTROL/go before the commit, with the write lock
   POST /after/N    waits for that file after the commit
   POST /create     opens new.db, and commits nothing
+  GET /crash       writes "it crashes", and ends the application
   GET /health      fails if CONTROL/down exists, and after the node's first request if CONTROL/sick does. It hangs if
                    CONTROL/hung exists, which a start removes
+
+It does not start if CONTROL/broken exists.
 """
 
 import contextlib
@@ -35,6 +38,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(text.encode())
 
     def do_GET(self):
+        if self.path == "/crash":
+            os.write(1, b"it crashes\n")
+            os._exit(1)
         if (control / "hung").exists():
             time.sleep(3600)
         fails = (control / "down").exists() or (probes and (control / "sick").exists())
@@ -62,6 +68,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+if (control / "broken").exists():
+    sys.exit("a library is missing")
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
 (control / "hung").unlink(missing_ok=True)
 os.write(1, b"it starts\n")

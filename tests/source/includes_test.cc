@@ -162,7 +162,7 @@ TEST_CASE("few source files reach a part of the node or of a database") {
       includers.emplace(include.header, include.file.starts_with("lib/") ? include.file.substr(4) : include.file);
   }
   const std::map<std::string, size_t> budgets = {
-      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 130}};
+      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 135}};
   for (const auto& budget : budgets) {
     const std::string& header = budget.first;
     std::set<std::string> reached;

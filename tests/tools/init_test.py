@@ -175,6 +175,43 @@ class Init(Case):
             unit = (TOP / f"examples/deploy/systemd/litefs-{name}.service").read_text()
             self.assertEqual("chown litefs " in told, "\nUser=litefs\n" in unit)
 
+    def test_two_machines_need_a_bucket_and_a_command_is_not_taken_for_a_third(self):
+        self.assertIn("2 need -backup", self.init("db1", "db2", "--", "no-program", "serve").stderr)
+        self.assertIn("need three", self.init("db1", "db2", "-backup", "s3://b/p", "-everywhere").stderr)
+        self.assertEqual(self.init("db1", "db2", "-backup", "s3://b/p", "--", "no-program", "serve").stderr, "")
+        self.assertEqual(sorted(os.listdir(self.top)), ["db1", "db2"])
+        self.assertRegex((self.top / "db2/litefs.yml").read_text(), "(?s)type: bucket.*level: backup\n  at: response")
+
+    def test_credentials_and_a_key_go_into_a_private_configuration(self):
+        words = "a", "b", "c", "-backup", "s3://b/p", "-credentials", "-encrypt"
+        keys = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": 'a$b"c', "AWS_SESSION_TOKEN": ""}
+        self.assertIn("needs AWS_ACCESS_KEY_ID", self.init(*words, **keys | {"AWS_ACCESS_KEY_ID": ""}).stderr)
+        self.assertIn("will expire", self.init(*words, **keys | {"AWS_SESSION_TOKEN": "t"}).stderr)
+        told = self.init(*words, **keys).stdout
+        files = [self.top / name / "litefs.yml" for name in "abc"]
+        key, = {re.search('\n  key: "(.*)"', file.read_text())[1] for file in files}
+        self.assertEqual({file.stat().st_mode & 0o777 for file in files}, {0o600})
+        self.assertIn('secret-access-key: "a$$b\\"c"', files[0].read_text())
+        self.assertNotIn(key, told)
+
+    def test_a_named_application_shares_nothing_with_one_that_is_there(self):
+        def init(*words):
+            script = 'mount -t tmpfs none /etc; cp one/a/* /etc; exec "$@"'
+            return subprocess.run(["unshare", "--mount", "sh", "-ec", script, "sh", LITEFS, "init", "a", "b", "c",
+                                   *words, "--", "./run"], cwd=self.top, capture_output=True, text=True)
+
+        self.init("a", "b", "c", "-dir", "one", "-app-dir", "first", "-backup", "s3://b/p", "--", "./run")
+        self.assertIn("run init again with another -name", init("-dir", "unnamed").stdout)
+        self.assertIn("/etc/litefs.yml has the port 3000 too", init("-name", "wiki").stderr)
+        own = "-name", "wiki", "-target", "3100"
+        for words in ("-backup", "s3://b/p"), ("-app-dir", "first/wiki"), ("-name", "app"), ("-name", "a/b"):
+            self.assertEqual(init(*own, *words).returncode, 2, words)
+        self.assertIn("litefs status -config /etc/litefs-wiki.yml", init(*own).stdout)
+        written = {file.name: file.read_text() for file in (self.top / "b").iterdir()}
+        self.assertEqual(sorted(written), [f"litefs-wiki.{end}" for end in ("secret", "service", "yml")])
+        self.assertEqual(set(re.findall(r":(\d{4,5})", written["litefs-wiki.yml"])), {"20203", "8081", "3100"})
+        self.assertNotRegex("".join(written.values()), r"/litefs[.\"]|Directory=litefs\n")
+
     def test_a_file_or_link_in_the_way_leaves_all_as_it_was(self):
         (self.top / "litefs.yml").write_text("mine")
         (self.top / "c").mkdir()

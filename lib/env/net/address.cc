@@ -1,12 +1,16 @@
 #include "env/net/address.h"
 
+#include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
 
+#include "base/text.h"
+
 namespace litefs {
 
 std::string HostPort::text() const {
+  if (is_unix()) return host;
   bool brackets = host.find(':') != std::string::npos;
   return (brackets ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
@@ -33,6 +37,27 @@ Result<HostPort> parse_address(const std::string& text) {
   if (port > 65535) return invalid("the port is not a number up to 65535");
   out.port = static_cast<uint16_t>(port);
   return out;
+}
+
+Result<AddressRange> AddressRange::parse(const std::string& text) {
+  const size_t slash = text.find('/');
+  const bool is_ipv4 = text.find(':') == std::string::npos;
+  const uint32_t bits_max = is_ipv4 ? 32 : 128;
+  const std::string address = (is_ipv4 ? "::ffff:" : "") + text.substr(0, slash);
+  AddressRange range{.bits = bits_max};
+  if (inet_pton(AF_INET6, address.c_str(), range.bytes.data()) != 1 || text.find_first_of(".:") == std::string::npos ||
+      (slash != std::string::npos && !read_number(text.substr(slash + 1), 10, range.bits)) || range.bits > bits_max)
+    return Error(ErrorCode::kInvalid, "'" + text + "' is no IP address or network, such as 10.0.0.1 or 10.0.0.0/24");
+  range.bits += 128 - bits_max;
+  return range;
+}
+
+bool AddressRange::contains(const std::string& address) const {
+  const Result<AddressRange> other = parse(address.substr(0, address.find('%')));
+  for (uint32_t bit = 0; other.ok() && bit < bits; ++bit) {
+    if (((bytes[bit / 8] ^ other.value().bytes[bit / 8]) & (0x80 >> bit % 8)) != 0) return false;
+  }
+  return other.ok();
 }
 
 std::vector<std::string> local_addresses() {

@@ -19,6 +19,7 @@
 
 #include "base/log.h"
 #include "base/result.h"
+#include "env/net/address.h"
 #include "env/net/stream.h"
 
 namespace litefs {
@@ -88,6 +89,11 @@ class EventLoop {
   // replaced; kBusy: somebody listens there. The path is removed with the listener.
   virtual Result<std::unique_ptr<Listener>> listen_unix(const std::string& path, OnAccept on_accept) = 0;
   virtual std::unique_ptr<Dial> connect_unix(const std::string& path, int64_t deadline_ms, OnConnected done) = 0;
+  // One of the two, for an address that may begin with kUnixScheme.
+  std::unique_ptr<Dial> connect_to_application(const std::string& address, int64_t deadline_ms, OnConnected done) {
+    if (!address.starts_with(std::string(kUnixScheme) + "/")) return connect(address, deadline_ms, std::move(done));
+    return connect_unix(address.substr(kUnixScheme.size()), deadline_ms, std::move(done));
+  }
 };
 
 // The real one, over libuv.

@@ -116,6 +116,8 @@ class Stream {
   virtual uint64_t bytes_read() const = 0;
   // Taken by the operating system.
   virtual uint64_t bytes_written() const = 0;
+  // Whether the peer's operating system is known to lack some of those.
+  virtual bool has_unacknowledged_bytes() { return false; }
 };
 
 // Takes a connection, and what has been read of it.

@@ -2,6 +2,7 @@
 #include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "env/net/loop_uv.h"
@@ -87,6 +88,10 @@ class UvStream final : public Stream {
   }
   void finish() override {
     if (UvSocket* s = live()) s->finish();
+  }
+  bool has_unacknowledged_bytes() override {
+    int bytes = 0;
+    return ioctl(descriptor(), TIOCOUTQ, &bytes) == 0 && bytes > 0;
   }
   int descriptor() override {
     uv_os_fd_t fd = -1;

@@ -8,8 +8,8 @@ namespace litefs {
 namespace {
 
 // In the order of LocalRequest::Kind.
-constexpr std::string_view kVerbs[] = {"",         "import ",  "export ", "delete ",   "promote ",
-                                       "handoff ", "cluster ", "verify ", "position ", "keeps "};
+constexpr std::string_view kVerbs[] = {"",         "import ", "export ",   "delete ", "promote ", "handoff ",
+                                       "cluster ", "verify ", "position ", "keeps ",  "app "};
 constexpr std::string_view kVersion = "1 ";
 constexpr const char* kImportReplacesIt = "; an import has to delete it first";
 constexpr const char* kForceIt = "; 'litefs delete --force' deletes it for good";
@@ -48,6 +48,7 @@ std::string verify_request(const std::string& name) { return request_line(LocalR
 std::string delete_request(const std::string& name) { return request_line(LocalRequest::Kind::kDelete, name); }
 std::string keeps_request(const std::string& name) { return request_line(LocalRequest::Kind::kKeeps, name); }
 std::string handoff_request(const std::string& node) { return request_line(LocalRequest::Kind::kHandoff, node); }
+std::string app_request(const std::string& action) { return request_line(LocalRequest::Kind::kApp, action); }
 std::string cluster_request(const std::string& words) { return request_line(LocalRequest::Kind::kCluster, words); }
 std::string promote_request(bool force) { return request_line(LocalRequest::Kind::kPromote, force ? kForce : ""); }
 

@@ -13,6 +13,7 @@
 //   keeps 1 NAME     "ok" and a line end, unless a deletion of NAME could not keep its last state
 //   promote 1 HOW    this node becomes the primary; HOW is "" or "force". "ok", a line end and a sentence when it is
 //   handoff 1 NODE   another node becomes the primary; answered likewise
+//   app 1 ACTION     stop, start or restart of the application; answered likewise
 //   cluster 1 WORDS  "list", "list json", or what RoleRequests::change_cluster() takes; answered likewise
 //   export 1 NAME    a copy of NAME. "ok", a line end, then export_stream.h's frames
 //   verify 1 NAME    a check of NAME's pages, or of all databases'. "ok", a line end, then verify_work.h's lines
@@ -38,7 +39,19 @@ inline constexpr const char* kPlainPath = "plain ";
 inline constexpr const char* kForce = "force";
 
 struct LocalRequest {
-  enum class Kind { kStatus, kImport, kExport, kDelete, kPromote, kHandoff, kCluster, kVerify, kPosition, kKeeps };
+  enum class Kind {
+    kStatus,
+    kImport,
+    kExport,
+    kDelete,
+    kPromote,
+    kHandoff,
+    kCluster,
+    kVerify,
+    kPosition,
+    kKeeps,
+    kApp
+  };
   Kind kind = Kind::kStatus;
   std::string argument;  // kStatus: the whole line; else what follows the version
 };
@@ -54,6 +67,7 @@ std::string delete_request(const std::string& name);
 std::string keeps_request(const std::string& name);
 std::string promote_request(bool force);
 std::string handoff_request(const std::string& node);
+std::string app_request(const std::string& action);
 std::string cluster_request(const std::string& words);
 // One line.
 std::string local_error(const Error& error);

@@ -49,6 +49,7 @@ std::string Roster::text() const {
            std::to_string(static_cast<int>(home.choice)) + "\n";
   }
   for (NodeId node : home.candidates) out += "at-home " + hex16(node.value) + "\n";
+  if (holds_application) out += "held 1\n";
   return out;
 }
 
@@ -62,6 +63,7 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (!(in >> key)) continue;
     if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
     if (key == "quorum") in >> roster.has_quorum_commits;
+    if (key == "held") in >> roster.holds_application;
     if (key == "stays") in >> roster.stays_ms;
     if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
     if (key == "first") in >> std::hex >> roster.first_data.value;

@@ -54,4 +54,15 @@ void RequestGate::open() {
   is_closed_ = false;
 }
 
+RequestPause::RequestPause(RequestGate* gate, const Log& log, const std::string& who, int64_t max_ms) : gate_(gate) {
+  const size_t running = gate_ ? gate_->close() : 0;
+  if (running == 0) return;
+  log.info(who + " waits for the proxy's writes").kv("requests", running);
+  have_ended_ = gate_->wait_empty(max_ms);
+}
+
+RequestPause::~RequestPause() {
+  if (gate_) gate_->open();
+}
+
 }  // namespace litefs

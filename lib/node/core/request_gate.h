@@ -4,8 +4,10 @@
 #pragma once
 
 #include <memory>
+#include <string>
 #include <vector>
 
+#include "base/log.h"
 #include "base/mutex.h"
 #include "env/runtime.h"
 
@@ -43,6 +45,25 @@ class RequestGate {
   size_t running_ GUARDED_BY(mutex_) = 0;
   bool is_closed_ GUARDED_BY(mutex_) = false;
   std::vector<Stream::weak_type> streams_ GUARDED_BY(mutex_);  // the newest is last
+};
+
+// While it lives, the proxy gives the application no new write.
+class RequestPause {
+ public:
+  // All writes wait meanwhile, and a forced promotion passes this node over after two seconds.
+  static constexpr int64_t kUsualMaxMs = 1000;
+
+  // Waits for the writes that run. `gate` is null without a proxy. The log says that `who` waits.
+  RequestPause(RequestGate* gate, const Log& log, const std::string& who, int64_t max_ms);
+  ~RequestPause();
+  RequestPause(const RequestPause&) = delete;
+  RequestPause& operator=(const RequestPause&) = delete;
+
+  bool have_ended() const { return have_ended_; }
+
+ private:
+  RequestGate* const gate_;
+  bool have_ended_ = true;
 };
 
 }  // namespace litefs

@@ -96,9 +96,20 @@ bool ApplicationFitness::is_in_doubt() const {
   return !options_.health_path.empty() && !standby_.is_guarded() && (!has_answered_ || is_unhealthy_);
 }
 
+std::optional<GuardStage> ApplicationFitness::stage() const {
+  if (!standby_.is_guarded()) return std::nullopt;
+  if (!standby_.is_serving()) return standby_.has_guards() ? GuardStage::kWaiting : GuardStage::kAbsent;
+  if (options_.health_path.empty()) return GuardStage::kRunning;
+  return has_answered_ && starts_ == standby_.starts() && !is_unhealthy_ ? GuardStage::kHealthy : GuardStage::kStarting;
+}
+
 ApplicationState ApplicationFitness::state() const {
   // In this order, so that an abandoned suspension does not look like one that was resumed.
-  return {.is_suspended = standby_.is_suspended(), .streak = standby_.streak(), .is_unhealthy = is_unhealthy_};
+  return {.is_suspended = standby_.is_suspended(),
+          .streak = standby_.streak(),
+          .stops = standby_.stops(),
+          .is_held = standby_.is_held(),
+          .is_unhealthy = is_unhealthy_};
 }
 
 }  // namespace litefs

@@ -16,6 +16,7 @@
 #include "base/backoff.h"
 #include "node/failover/health_probe.h"
 #include "node/failover/standby_server.h"
+#include "node/status/standby_status.h"
 
 namespace litefs {
 
@@ -23,6 +24,8 @@ namespace litefs {
 struct ApplicationState {
   bool is_suspended = false;  // see StandbyServer
   uint64_t streak = 0;        // likewise
+  uint64_t stops = 0;         // likewise
+  bool is_held = false;       // likewise
   bool is_unhealthy = false;  // it fails its health URL
 };
 
@@ -37,6 +40,8 @@ class ApplicationFitness {
   void end_handoff(const std::string& successor, bool has_passed);
   // On a replica: whether the application has a health URL, should answer there, and has not passed it.
   bool is_in_doubt() const;
+  // Nothing: no application runs here on the primary alone.
+  std::optional<GuardStage> stage() const;
 
   // Any thread.
   ApplicationState state() const;
@@ -53,7 +58,7 @@ class ApplicationFitness {
   const RoleParts& parts_;
   StandbyServer& standby_;
   const ApplicationOptions& options_ = parts_.options.application;
-  HealthProbe probe_{parts_.threads.loop, options_};
+  HealthProbe probe_{parts_.threads.loop, {options_.health_address, options_.health_path, options_.health_timeout_ms}};
   int64_t now_ms_ = 0;  // of the last look
 
   uint64_t starts_ = 0;

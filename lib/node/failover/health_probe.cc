@@ -34,7 +34,7 @@ int final_status_of(std::string_view received) {
 bool HealthProbe::poll() {
   std::erase_if(requests_, [](const auto& request) { return request->is_closed; });
   const bool waits = !requests_.empty() && !requests_.back()->is_answered;
-  const int64_t share_ms = options_.health_timeout_ms / kProbesMax;
+  const int64_t share_ms = target_.timeout_ms / kProbesMax;
   if (loop_.now_ms() - sent_ms_ >= (waits ? share_ms : std::min(share_ms, kProbePauseMaxMs))) {
     if (waits) outcome_ = "no answer";
     if (std::ssize(requests_) == kProbesMax) requests_.pop_front();
@@ -50,8 +50,8 @@ void HealthProbe::cancel() {
 }
 
 void HealthProbe::send(Request& request) {
-  const std::string address = options_.health_address.text();
-  const auto connected = [this, &request, address](Result<std::unique_ptr<Stream>> made) {
+  const std::string host = target_.address.is_unix() ? "localhost" : target_.address.text();
+  const auto connected = [this, &request, host](Result<std::unique_ptr<Stream>> made) {
     if (!made.ok()) {
       outcome_ = made.error().message();
       request.is_closed = true;
@@ -65,10 +65,10 @@ void HealthProbe::send(Request& request) {
       request.is_closed = true;
     };
     request.stream->start(std::move(events));
-    request.stream->write(as_bytes("GET " + options_.health_path + " HTTP/1.1\r\nHost: " + address +
+    request.stream->write(as_bytes("GET " + target_.path + " HTTP/1.1\r\nHost: " + host +
                                    "\r\nUser-Agent: litefs-health\r\nAccept: */*\r\nConnection: close\r\n\r\n"));
   };
-  request.dial = loop_.connect(address, options_.health_timeout_ms, connected);
+  request.dial = loop_.connect_to_application(target_.address.text(), target_.timeout_ms, connected);
 }
 
 // The rest of the response is read too, so that the application logs no broken connection.
@@ -78,6 +78,7 @@ void HealthProbe::receive(Request& request, ByteView data) {
   const int status = final_status_of(request.received);
   if (status == 0 && request.received.size() < kProbeHeadBytesMax) return;
   request.is_answered = true;
+  status_ = std::max(status, 0);
   outcome_ = status > 0 ? "status " + std::to_string(status) : "the answer is not HTTP";
   if (status > 0 && status < 400) has_passed_ = true;
 }

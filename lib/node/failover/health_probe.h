@@ -10,15 +10,21 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <utility>
 
-#include "config/options.h"
 #include "env/net/loop.h"
 
 namespace litefs {
 
 class HealthProbe {
  public:
-  HealthProbe(EventLoop& loop, const ApplicationOptions& options) : loop_(loop), options_(options) {}
+  struct Target {
+    HostPort address;
+    std::string path;
+    int64_t timeout_ms;  // a quarter of it passes before a request goes out beside an unanswered one
+  };
+
+  HealthProbe(EventLoop& loop, Target target) : loop_(loop), target_(std::move(target)) {}
 
   // Several times a second. Sends a request if one is due. True: a good answer has come since the last call.
   bool poll();
@@ -26,6 +32,8 @@ class HealthProbe {
   void cancel();
   // What became of the last request, for people.
   const std::string& outcome() const { return outcome_; }
+  // Of the last answer. 0: none has come.
+  int status() const { return status_; }
 
  private:
   struct Request {
@@ -40,10 +48,11 @@ class HealthProbe {
   void receive(Request& request, ByteView data);
 
   EventLoop& loop_;
-  const ApplicationOptions& options_;
+  const Target target_;
   std::deque<std::unique_ptr<Request>> requests_;
   int64_t sent_ms_ = 0;
   std::string outcome_;
+  int status_ = 0;
   bool has_passed_ = false;
 };
 

@@ -71,7 +71,7 @@ bool HomeReturn::takes_requests() {
         parts_.env.log.info("the role does not return until the application takes connections").error(stream.error());
       target_listens_ = stream.ok();
     };
-    probe_ = parts_.threads.loop.connect(options.proxy.target.text(), kHomeProbeEveryMs / 2, connected);
+    probe_ = parts_.threads.loop.connect_to_application(options.proxy.target.text(), kHomeProbeEveryMs / 2, connected);
   }
   return target_listens_.value_or(false);
 }

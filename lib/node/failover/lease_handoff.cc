@@ -16,32 +16,8 @@
 namespace litefs {
 namespace {
 
-// All writes wait meanwhile, and a forced promotion passes this node over after two seconds.
-constexpr int64_t kProxiedWritesMaxMs = 1000;
 // A stream of events that answers a write, as a chat's does, cannot be asked for again. An older one may be endless.
 constexpr int64_t kStreamedWriteMaxMs = 600'000;
-
-// While it lives, the proxy gives the application no new write.
-class ProxiedWritesPause {
- public:
-  ProxiedWritesPause(const NodeEnvironment& env, int64_t max_ms) : gate_(env.proxied_writes) {
-    const size_t running = gate_ ? gate_->close() : 0;
-    if (running == 0) return;
-    env.log.info("the handoff waits for the proxy's writes").kv("requests", running);
-    have_ended_ = gate_->wait_empty(max_ms);
-  }
-  ~ProxiedWritesPause() {
-    if (gate_) gate_->open();
-  }
-  ProxiedWritesPause(const ProxiedWritesPause&) = delete;
-  ProxiedWritesPause& operator=(const ProxiedWritesPause&) = delete;
-
-  bool have_ended() const { return have_ended_; }
-
- private:
-  RequestGate* const gate_;
-  bool have_ended_ = true;
-};
 
 }  // namespace
 
@@ -58,8 +34,9 @@ Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
     return can_wait && parts_.env.proxied_writes && parts_.env.proxied_writes->has_stream(kStreamedWriteMaxMs);
   };
   if (would_cut_stream()) return put_off_return();
-  const ProxiedWritesPause proxied_writes(
-      parts_.env, can_wait ? std::min(kMaxMs, parts_.options.proxy.primary_wait_ms / 2) : kProxiedWritesMaxMs);
+  const RequestPause proxied_writes(
+      parts_.env.proxied_writes, parts_.env.log, "the handoff",
+      can_wait ? std::min(kMaxMs, parts_.options.proxy.primary_wait_ms / 2) : RequestPause::kUsualMaxMs);
   if ((can_wait && !proxied_writes.have_ended()) || would_cut_stream()) return put_off_return();
   if (!proxied_writes.have_ended())
     parts_.env.log.warning("the handoff does not wait any longer for the proxy's writes");

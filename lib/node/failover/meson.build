@@ -1,4 +1,5 @@
 node_sources += files(
+  'application_check.cc',
   'application_fitness.cc',
   'candidacy.cc',
   'database_roles.cc',

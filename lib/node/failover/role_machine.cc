@@ -329,7 +329,8 @@ void RoleMachine::check_application() {
     loop_.post([this, next, passed] { application_.end_handoff(next, passed.ok()); });
   };
   const bool is_unhealthy = application().is_unhealthy;
-  hand_off(next, done, {}, is_unhealthy ? "the application fails application.health-url" : "the application keeps failing");
+  hand_off(next, done, {},
+           is_unhealthy ? "the application fails application.health-url" : "the application keeps failing");
 }
 
 // ---- the lease ----
@@ -460,6 +461,7 @@ void RoleMachine::announce() {
   if (term->is_over()) return;  // one of them has seen a higher epoch
   set_role(NodeRole::kPrimary);
   standby_.check_suspension(term->lease());
+  if (state_.keeper()) standby_.set_held(state_.keeper()->holds_application());
   if (!state_.is_stopping()) standby_.start();
   if (standby_.is_suspended()) jobs_.post([this] { standby_.resume(); });
   settings_.ready();

@@ -76,6 +76,7 @@ class RoleMachine final : private LeaseListener {
   PrimaryTracker& tracker() { return tracker_; }
   RoleJobs& jobs() { return jobs_; }
   StoreOutage& outage() { return outage_; }
+  StandbyServer& standby() { return standby_; }
   const StaticReturn& static_return() const { return return_; }
 
   // Null before serve().
@@ -88,6 +89,7 @@ class RoleMachine final : private LeaseListener {
   std::string reason() const { return role() == NodeRole::kPrimary ? reason_ : ""; }
   std::vector<std::string> other_nodes();
   std::vector<LeaseMemberStatus> members();
+  std::optional<GuardStage> guard_stage() const { return application_.stage(); }
 
   // `name`: the successor, as is_called() has it; empty: any that can be. `done` is called once, on any thread.
   // `distant`: it has asked through the bucket. `trouble`: as RoleDeparture has it.
@@ -158,8 +160,8 @@ class RoleMachine final : private LeaseListener {
   // The deadline of a term that is over, while the lease does not know that.
   std::optional<int64_t> unreleased_until_ms_;
   bool keeps_capturing_ = false;  // to the end of the stop
-  bool is_promoted_ = false;   // and not only configured as the primary
-  Roster former_roster_;       // of an elected lease, if the lease is static since this start
+  bool is_promoted_ = false;      // and not only configured as the primary
+  Roster former_roster_;          // of an elected lease, if the lease is static since this start
 
   RoleJobs jobs_{parts_, settings_, state_};
 };

@@ -8,6 +8,7 @@
 #include "node/failover/database_roles.h"
 #include "node/primary/primary_role.h"
 #include "node/replica/replica_role.h"
+#include "node/status/situation.h"
 #include "repl/peer_server.h"
 
 namespace litefs {
@@ -45,16 +46,18 @@ struct RoleSettings {
   std::string configured_role;     // start_role.h
   std::string configured_primary;  // likewise
   // These are called on any thread.
-  std::function<void()> changed;          // the role, the primary's name, or DatabaseRoles::may_capture()
-  std::function<void()> ready;            // applications may begin; perhaps more than once
+  std::function<void()> changed;  // the role, the primary's name, or DatabaseRoles::may_capture()
+  std::function<void()> ready;    // applications may begin; perhaps more than once
   // As ReplicaRoleOptions has them. May be null.
   std::function<void(const wire::Turn&)> turn{};
   std::function<void()> session_ended{};
-  std::function<Status()> before_writes;  // may do disk I/O
+  std::function<Status()> before_writes;              // may do disk I/O
   std::function<void()> before_lease_passes = [] {};  // likewise. The successor has all commits
   // For the timeline, on the loop's thread. A guard that has hung up gives an empty report.
   std::function<void(const RoleDeparture&)> left = [](const RoleDeparture&) {};
   std::function<void(uint64_t guard, std::string_view report)> guard_reported = [](uint64_t, std::string_view) {};
+  // What the nodes have told of themselves. On the loop's thread.
+  std::function<Situation()> situation = [] { return Situation(); };
 };
 
 // All outlive the role machine.

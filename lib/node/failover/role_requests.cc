@@ -6,6 +6,8 @@
 #include "node/cluster/other_nodes.h"
 #include "node/cluster/read_replica.h"
 #include "node/core/backup_control.h"
+#include "node/core/request_gate.h"
+#include "node/failover/application_check.h"
 #include "node/failover/role_machine.h"
 #include "tls/security.h"
 
@@ -20,6 +22,7 @@ constexpr int64_t kPassMaxMs = 10'000;
 // How long a static promotion waits to hear of epochs that other nodes know. It can do without them.
 constexpr int64_t kEpochsMaxMs = 1000;
 constexpr int64_t kTurnPauseMs = 200;
+constexpr int64_t kTakeBackMaxMs = 60'000;
 // Longer than any sleep of SQLite's busy handler.
 constexpr std::chrono::seconds kRefusalLasts{2};
 // Beyond the election timeout: how long a command waits for raft's voters to be heard.
@@ -300,24 +303,116 @@ void RoleRequests::hand_off(const std::string& name, Done done) {
   post(std::move(done), [this, name] { return pass_lease(name); });
 }
 
+// `advice` has "%" for the primary's place.
+Status RoleRequests::check_is_primary(const std::string& advice) {
+  if (machine_.role() == NodeRole::kPrimary) return {};
+  const std::string primary = machine_.primary_hostname();
+  const std::string place = primary.empty() ? "there" : "on '" + primary + "'";
+  return Error(ErrorCode::kReadOnly,
+               "this node is not the primary: " + std::string(advice).replace(advice.find('%'), 1, place));
+}
+
 Result<std::string> RoleRequests::pass_lease(const std::string& name) {
-  if (machine_.role() != NodeRole::kPrimary) {
-    const std::string primary = machine_.primary_hostname();
-    return Error(ErrorCode::kReadOnly, "this node is not the primary: hand off " +
-                                           (primary.empty() ? "there" : "on '" + primary + "'") +
-                                           ", or run 'litefs promote' on the successor");
-  }
+  TRY(check_is_primary("hand off %, or run 'litefs promote' on the successor"));
+  ApplicationCheck check(parts_, machine_, is_stopping_);
+  const bool is_checked = check.is_configured() && !machine_.application().is_held;
+  const bool has_worked = is_checked && check.works_here();
   const Epoch epoch = parts_.node.epoch();
   // Without a name the operator only wants the role off this node, as the hooks before a stop do.
   const auto former = note_choice(name.empty() ? Roster::Home::Choice::kNone : Roster::Home::Choice::kSuccessor);
   const Status passed = wait_for([&](LeaseDone done) { machine_.hand_off(name, std::move(done)); });
   if (!passed.ok()) note_choice(former);
   TRY(passed);
-  if (wait(kPassMaxMs, [&] { return machine_.tracker().announced() > epoch; })) {
-    return "'" + machine_.primary_hostname() + "' is the primary";
+  if (!wait(kPassMaxMs, [&] { return machine_.tracker().announced() > epoch; })) {
+    return Error(ErrorCode::kTimedOut,
+                 "this node has handed off, and the successor has not taken over; see 'litefs status'");
   }
-  return Error(ErrorCode::kTimedOut,
-               "this node has handed off, and the successor has not taken over; see 'litefs status'");
+  const std::string successor = "'" + machine_.primary_hostname() + "'";
+  const Status started = is_checked ? check.wait_for_successor() : Status();
+  if (started.ok()) return successor + " is the primary";
+  const Error why = started.error().with_context("the application does not work on " + successor);
+  if (!has_worked || is_stopping_) return why;
+  const Error outcome = take_role_back(why);
+  note_choice(former);
+  return outcome;
+}
+
+// The successor may be passing the role on by itself, for the same reason.
+Error RoleRequests::take_role_back(const Error& why) {
+  parts_.env.log.warning("this node takes the role back").error(why);
+  ApplicationCheck check(parts_, machine_, is_stopping_);
+  const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kTakeBackMaxMs);
+  Status taken;
+  while (!(taken = become_primary(false)).ok() && !is_stopping_ && parts_.env.runtime.now() < until)
+    wait(kTurnPauseMs, [this] { return machine_.role() == NodeRole::kPrimary; });
+  if (!taken.ok())
+    return why.with_message(why.message() + ". This node cannot take the role back: " + taken.error().message());
+  const Status started = check.wait_here();
+  return why.with_message(why.message() + ". This node is the primary again" +
+                          (started.ok() ? ""
+                                        : ", but its application does not work either, perhaps because the other "
+                                          "has migrated the data: " +
+                                              started.error().message()));
+}
+
+// ---- the application ----
+
+void RoleRequests::control_application(const std::string& action, Done done) {
+  post(std::move(done), [this, action]() -> Result<std::string> {
+    if (action != "stop" && action != "start" && action != "restart")
+      return Error(ErrorCode::kInvalid, "the action is not stop, start or restart");
+    TRY(check_is_primary("run this %"));
+    bool is_guarded = false;
+    parts_.access.run([&] { is_guarded = machine_.standby().is_guarded(); });
+    if (!is_guarded) {
+      return Error(ErrorCode::kUnsupported,
+                   "this is for an application that runs on the primary alone, by if-primary; this node has none");
+    }
+    TRY(note_hold(action == "stop"));
+    const Status stopped = action == "start" ? Status() : stop_application();
+    if (action == "stop") {
+      TRY(stopped);
+      return std::string("the application is stopped until 'litefs app start'") +
+             (parts_.elects() ? "" : ", or until this node restarts");
+    }
+    ApplicationCheck check(parts_, machine_, is_stopping_);
+    parts_.access.run([this] { machine_.standby().set_held(false); });
+    TRY(stopped);
+    const Status started = check.wait_here();
+    if (!started.ok()) return started.error().with_context("the application does not work");
+    return std::string("the application runs");
+  });
+}
+
+// As a job, so that no handoff has the proxy's gate meanwhile.
+Status RoleRequests::stop_application() {
+  return wait_for([this](const LeaseDone& done) {
+    machine_.jobs().post([this, done] {
+      const RequestPause pause(parts_.env.proxied_writes, parts_.env.log, "the application's stop",
+                               RequestPause::kUsualMaxMs);
+      done(machine_.standby().hold());
+    });
+  });
+}
+
+// In the roster, so that no successor starts the application in the midst of a migration.
+Status RoleRequests::note_hold(bool holds) {
+  if (!parts_.elects()) return {};
+  const RoleState& state = machine_.state();
+  bool is_noted = false;
+  const auto note = [&] {
+    if (!state.keeper()) return true;
+    state.keeper()->set_holds_application(holds);
+    is_noted =
+        state.keeper()->roster().holds_application == holds && state.keeper()->next_roster().holds_application == holds;
+    return is_noted;
+  };
+  wait(kPassMaxMs, note);
+  if (is_noted) return {};
+  parts_.access.run([&] {
+    if (state.keeper()) state.keeper()->set_holds_application(machine_.standby().is_held());
+  });
+  return Error(ErrorCode::kUnavailable, "the lease takes no note of that, so nothing is changed; see 'litefs status'");
 }
 
 void RoleRequests::superseded(Epoch epoch, NodeId node) {

@@ -1,4 +1,4 @@
-// What a user asks of the cluster: `litefs promote`, `handoff` and `cluster`, and their calls in the C interface.
+// What a user asks of the cluster: `litefs promote`, `handoff`, `app` and `cluster`, also by HTTP or the C interface.
 //
 // Thread rule: any thread. Requests are carried out one at a time, by a thread of their own, which calls `done`.
 #pragma once
@@ -33,8 +33,11 @@ class RoleRequests {
   // Whether this node has become the primary without the store, and has not had the lease since.
   bool is_resumed();
   void keep_lease(bool keeps);
-  // On the primary. `name` as RoleMachine::hand_off() has it.
+  // On the primary. `name` as RoleMachine::hand_off() has it. If the successor's application does not answer, and this
+  // node's did, it takes the role back.
   void hand_off(const std::string& name, Done done);
+  // On the primary. `action`: stop | start | restart. A start has succeeded when the application answers.
+  void control_application(const std::string& action, Done done);
   // `words`: init | join URL CLUSTER [non-voter] | add URL [non-voter] | remove NODE | recover
   void change_cluster(const std::vector<std::string>& words, Done done);
 
@@ -56,7 +59,11 @@ class RoleRequests {
   bool has_last_primarys_end();
   Status win_election(bool force, bool is_for_write = false);
   Status wait_taken_over();
+  Status check_is_primary(const std::string& advice);
   Result<std::string> pass_lease(const std::string& name);
+  Error take_role_back(const Error& why);
+  Status stop_application();
+  Status note_hold(bool holds);
   Result<std::string> change_on_read_replica(const std::vector<std::string>& words);
   bool has_read_replica_at(const std::string& url);
   Result<std::string> change_members(const std::vector<std::string>& words);

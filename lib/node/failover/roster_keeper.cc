@@ -48,6 +48,7 @@ void RosterKeeper::look() {
   if (!next.latecomers.empty()) next.first_data = roster_.first_data;
   if (next.has_quorum_commits) next.stamps = next_stamps(next, followers);
   next.home = next_home(followers);
+  next.holds_application = holds_application_;
   if (next == roster_) return;
   storing_ = std::move(next);
   tell_voters();

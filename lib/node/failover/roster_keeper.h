@@ -51,6 +51,8 @@ class RosterKeeper {
   void set_stays_ms(int64_t stays_ms) { stays_ms_ = stays_ms; }
   // Notes whom an operator has chosen as the primary (node/authority/home.h), if there is a home region.
   void set_choice(Roster::Home::Choice choice);
+  void set_holds_application(bool holds) { holds_application_ = holds; }
+  bool holds_application() const { return holds_application_; }
   // Takes a node that is gone for good out of the voters, and the roster.
   void forget(NodeId node) { forgotten_.insert(node); }
   // The latecomer at `url` has come with databases of its own.
@@ -76,6 +78,7 @@ class RosterKeeper {
   const int64_t began_ms_;
   Roster roster_;                  // as the note has it
   std::optional<Roster> storing_;  // and as it may have it
+  bool holds_application_ = roster_.holds_application;
   bool has_stand_ins_;
   bool is_on_its_way_ = false;
   bool is_closed_ = false;

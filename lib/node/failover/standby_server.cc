@@ -93,7 +93,7 @@ void StandbyServer::take_line(Guard& guard) {
 }
 
 void StandbyServer::tell(Guard& guard) {
-  if (guard.stop_timeout_ms < 0 || (!guard.is_active && (!is_started_ || is_suspended_))) return;
+  if (guard.stop_timeout_ms < 0 || (!guard.is_active && (!is_started_ || is_suspended_ || is_held_))) return;
   if (!guard.is_active && parts_.env.keeper && !parts_.env.keeper->check_placed().ok()) return;
   if (!std::exchange(guard.is_active, true)) {
     ++starts_;
@@ -101,7 +101,7 @@ void StandbyServer::tell(Guard& guard) {
     guard.stream->write(as_bytes(std::string(kStandbyFreeze) + std::to_string(max_ms) + " " +
                                  std::to_string(parts_.node.cluster()) + "\n"));
   }
-  if (!is_started_ && !is_suspended_ && guard.stop_until_ms == 0)
+  if ((!is_started_ || is_held_) && !is_suspended_ && guard.stop_until_ms == 0)
     guard.stop_until_ms = parts_.env.clock.boottime_ms() + guard.stop_timeout_ms;
   if (guard.stream->queued_bytes() > kGuardQueuedBytesMax) return;
   const int64_t until_ms = is_suspended_ ? suspended_at_ms_ : until_ms_;
@@ -154,7 +154,7 @@ void StandbyServer::start() {
 
 bool StandbyServer::take_failing() {
   const int64_t now_ms = parts_.env.clock.boottime_ms();
-  if (!guards_.empty() || !is_started_) unguarded_since_ms_ = 0;
+  if (!guards_.empty() || !is_started_ || is_held_) unguarded_since_ms_ = 0;
   if (unguarded_since_ms_ != 0 && now_ms - unguarded_since_ms_ >= kUnguardedMaxMs) {
     unguarded_since_ms_ = now_ms;
     is_failing_ = parts_.options.proxy.standby;
@@ -162,7 +162,14 @@ bool StandbyServer::take_failing() {
   return std::exchange(is_failing_, false);
 }
 
+void StandbyServer::set_held(bool is_held) {
+  is_held_ = is_held;
+  is_failing_ = false;
+  tell_all();
+}
+
 void StandbyServer::restart() {
+  ++stops_;
   for (Guard& guard : guards_) {
     if (guard.is_active && guard.stop_until_ms == 0)
       guard.stop_until_ms = parts_.env.clock.boottime_ms() + guard.stop_timeout_ms;
@@ -189,6 +196,7 @@ void StandbyServer::end_term() {
 
 void StandbyServer::end_streak() {
   ++streak_;
+  ++stops_;
   is_suspended_ = false;
   for (Guard& guard : guards_) {
     if (guard.is_active) guard.stop_until_ms = kLongAgoMs;
@@ -265,10 +273,24 @@ void StandbyServer::wait_halted() {
 }
 
 Status StandbyServer::stop() {
-  int64_t max_ms = -1;
-  parts_.access.run([&] {
+  return end_applications([this] {
     is_started_ = false;
     abandon("the node stops or hands off");
+  });
+}
+
+Status StandbyServer::hold() {
+  return end_applications([this] {
+    is_held_ = true;
+    abandon("an operator stops it");
+  });
+}
+
+Status StandbyServer::end_applications(const std::function<void()>& change) {
+  int64_t max_ms = -1;
+  parts_.access.run([&] {
+    ++stops_;
+    change();
     tell_all();
     const int64_t now_ms = parts_.env.clock.boottime_ms();
     for (const Guard& guard : guards_) {

@@ -8,6 +8,8 @@
 // acquisition of the lease has a higher epoch than all before (lease/lease.h). So while this node's epochs follow each
 // other without a gap, no other node has held the lease, and the applications may go on. Otherwise they are killed.
 //
+// An operator may *hold* the applications: they end, and do not start although the node is the primary.
+//
 // Thread rule: the loop's thread, unless a function says otherwise.
 #pragma once
 
@@ -41,19 +43,22 @@ class StandbyServer {
   void end_term();
   // Asks the applications to end. Their guards start them again.
   void restart();
+  void set_held(bool is_held);
 
   // Several times a second, and when `lease` has changed. Kills suspended applications that cannot go on.
   void check_suspension(const LeaseState& lease);
   // Kills the applications if they are suspended.
   void abandon(const std::string& why);
 
-  // These four are not for the loop's thread.
+  // These five are not for the loop's thread.
   // Before the databases become a replica's. Kills suspended applications that would not survive that.
   void prepare_demotion();
   // After start(). Thaws suspended applications if their databases are as they have left them, and else kills them.
   void resume();
   // Asks the applications to end, and waits for that. kBusy: a guard does not answer.
   Status stop();
+  // The same by holding them.
+  Status hold();
   // After end_term(). Waits a moment for are_halted().
   void wait_halted();
 
@@ -72,6 +77,9 @@ class StandbyServer {
   // Any thread. The streak rises when the node's terms, so far, are over for good; that is before a suspension ends.
   bool is_suspended() const { return is_suspended_; }
   uint64_t streak() const { return streak_; }
+  bool is_held() const { return is_held_; }
+  // Rises before the node ends an application.
+  uint64_t stops() const { return stops_; }
 
  private:
   struct Guard {
@@ -90,6 +98,7 @@ class StandbyServer {
   void tell(Guard& guard);
   void tell_all();
   void end_streak();
+  Status end_applications(const std::function<void()>& change);
   bool has_active_guard() const;
   bool may_suspend() const;
   std::string find_unwritten_database() const;
@@ -111,6 +120,8 @@ class StandbyServer {
   bool has_had_guard_ = false;
   std::atomic<bool> is_suspended_{false};
   std::atomic<uint64_t> streak_{0};
+  std::atomic<uint64_t> stops_{0};
+  std::atomic<bool> is_held_{false};
 };
 
 }  // namespace litefs

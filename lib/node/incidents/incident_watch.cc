@@ -9,8 +9,8 @@ namespace litefs {
 namespace {
 
 constexpr int64_t kIncidentLookMs = 500;
-// The text of a problem may change at each look, and each revision is stored and sent.
-constexpr int64_t kReviseEveryMs = 5000;
+// The details of a problem may change at each look, and each event is stored and sent. This pause doubles.
+constexpr int64_t kDetailsPauseMs = 5000;
 // Equal exits that follow each other so closely are one event.
 constexpr int64_t kExitRepeatMs = 120'000;
 // Events that overlap, or follow each other so closely, count as one incident.
@@ -123,7 +123,10 @@ void IncidentWatch::take_report(uint64_t reporter, std::string_view line) {
   const TimelineEvent* const last = timeline_.newest([this](const TimelineEvent& event) {
     return event.kind == event_kind::kExit && event.node == parts_.node.node();
   });
-  if (last && last->what == exit->what && parts_.env.clock.wall_ms() - last->at_ms < kExitRepeatMs) {
+  const int64_t now_ms = parts_.env.clock.wall_ms();
+  if (last && last->what == exit->what && now_ms - last->at_ms - last->length_ms.value_or(0) < kExitRepeatMs) {
+    exit->at_ms = last->at_ms;
+    exit->length_ms = std::max<int64_t>(0, now_ms - last->at_ms);
     exit->id = last->id;
     exit->revision = last->revision;
     exit->count = last->count + 1;
@@ -141,6 +144,10 @@ void IncidentWatch::post_event(TimelineEvent event) {
 
 void IncidentWatch::set_uncovered(Uncovered uncovered) {
   loop_.post([this, uncovered = std::move(uncovered)] { uncovered_ = uncovered; });
+}
+
+void IncidentWatch::set_installation(Installation installation) {
+  loop_.post([this, installation = std::move(installation)] { installation_ = installation; });
 }
 
 void IncidentWatch::post_bypass(const std::string& name) {
@@ -163,7 +170,7 @@ void IncidentWatch::look() {
   if (std::optional<TimelineEvent> change = changes_.look()) record(*std::move(change));
   const bool is_primary = roles_.role() == NodeRole::kPrimary;
   if (parts_.env.proxied_writes) proxy_.look(is_primary || !parts_.options.proxy.standby);
-  follow_problems(finder_.find(uncovered_));
+  follow_problems(finder_.find(uncovered_, standby_status()));
   if (!is_listing_ && has_lost_state_.exchange(false)) record_lost_states();
   if (is_primary) links_.follow("");
   if (roles_.role() == NodeRole::kReplica) follow_source();
@@ -187,13 +194,7 @@ void IncidentWatch::follow_problems(Problems found) {
   const int64_t now_ms = parts_.env.clock.boottime_ms();
   std::erase_if(open_, [&](const auto& entry) {
     if (found.contains(entry.first)) return false;
-    TimelineEvent ended = entry.second.event;
-    ended.lasts = false;
-    ended.length_ms = now_ms - entry.second.since_ms;
-    // What would have helped at the time would only mislead now. A disk's remedy also names a setting.
-    if (ended.kind != "disk") ended.remedy.clear();
-    if (entry.second.is_planned) ended.severity = Severity::kRoutine;
-    if (ended.id != 0) record(std::move(ended));
+    end_event(entry.second, now_ms);
     return true;
   });
   for (auto& [key, problem] : found) {
@@ -201,15 +202,21 @@ void IncidentWatch::follow_problems(Problems found) {
     Open& open = open_.try_emplace(key, Open{now_ms - std::exchange(event.length_ms, {}).value_or(0)}).first->second;
     open.is_planned = open.is_planned || problem.is_planned;
     if (open.event.id == 0 && now_ms - open.since_ms < problem.grace_ms) continue;
-    const bool is_same = event.what.starts_with(open.event.what) || now_ms - open.revised_ms < kReviseEveryMs;
-    if (open.event.id != 0 && is_same && event.remedy == open.event.remedy && event.severity == open.event.severity)
+    const bool is_later_stage = open.event.id != 0;
+    const bool has_same_details = event.what.starts_with(open.event.what) || now_ms - open.recorded_ms < open.pause_ms;
+    const auto heading = [](const TimelineEvent& one) { return one.what.substr(0, one.what.find(": ")); };
+    const bool is_same_problem = heading(event) == heading(open.event) || now_ms - open.recorded_ms < kDetailsPauseMs;
+    if (is_later_stage && has_same_details && is_same_problem && event.remedy == open.event.remedy &&
+        event.severity == open.event.severity)
       continue;
-    event.id = open.event.id;
-    event.revision = open.event.revision;
-    event.at_ms = event.id != 0 ? open.event.at_ms : parts_.env.clock.wall_ms() - (now_ms - open.since_ms);
+    if (is_later_stage) end_event(open, now_ms);
+    // Situation::begin_of() knows a later stage by its beginning at the very end of the former.
+    event.at_ms = is_later_stage ? open.event.at_ms + (now_ms - open.recorded_ms)
+                                 : parts_.env.clock.wall_ms() - (now_ms - open.since_ms);
     event.lasts = true;
     open.event = record(std::move(event));
-    open.revised_ms = now_ms;
+    open.recorded_ms = is_later_stage ? now_ms : open.since_ms;
+    open.pause_ms = std::max(kDetailsPauseMs, 2 * open.pause_ms);
   }
   // A problem of an earlier run, from the file or from another node, has ended at a time that is not known.
   const auto is_stale = [this](const TimelineEvent& event) {
@@ -222,6 +229,16 @@ void IncidentWatch::follow_problems(Problems found) {
     ended.remedy.clear();
     record(std::move(ended));
   }
+}
+
+void IncidentWatch::end_event(const Open& open, int64_t now_ms) {
+  TimelineEvent ended = open.event;
+  ended.lasts = false;
+  ended.length_ms = now_ms - open.recorded_ms;
+  // What would have helped at the time would only mislead now. A disk's remedy also names a setting.
+  if (ended.kind != "disk") ended.remedy.clear();
+  if (open.is_planned) ended.severity = Severity::kRoutine;
+  if (ended.id != 0) record(std::move(ended));
 }
 
 void IncidentWatch::record_lost_states() {
@@ -239,12 +256,19 @@ void IncidentWatch::record_lost_states() {
   });
 }
 
+std::optional<StandbyStatus> IncidentWatch::standby_status() const {
+  const std::optional<GuardStage> stage = roles_.guard_stage();
+  if (!stage || !may_be_primary(parts_.options)) return std::nullopt;
+  return StandbyStatus{*stage, installation_};
+}
+
 NodeSummary IncidentWatch::summary() const {
   return {.node = parts_.node.node(),
           .hostname = parts_.options.hostname,
           .is_primary = roles_.role() == NodeRole::kPrimary,
           .applications = application_.applications(),
-          .proxy = parts_.env.proxied_writes ? std::optional(proxy_.recent()) : std::nullopt};
+          .proxy = parts_.env.proxied_writes ? std::optional(proxy_.recent()) : std::nullopt,
+          .standby = standby_status()};
 }
 
 Placement IncidentWatch::place() const {
@@ -278,7 +302,7 @@ void IncidentWatch::publish() {
 }
 
 Situation IncidentWatch::situation() {
-  if (!is_stopping_) follow_problems(finder_.find(uncovered_));
+  if (!is_stopping_) follow_problems(finder_.find(uncovered_, standby_status()));
   Situation situation{.nodes = links_.others(), .timeline = timeline_.since(0)};
   situation.nodes.insert(situation.nodes.begin(), summary());
   situation.places = links_.other_places();

@@ -1,5 +1,6 @@
 // Keeps a node's timeline. Twice a second it looks for problems, stalls and changes of the role, records them, and has
 // the news stored and sent to the other nodes. A problem is an event that lasts, and gets its length when it ends.
+// An event's text and time never change: if the problem does, that event ends and another begins.
 //
 // It only observes: no commit, lease or start waits for it, and its own failures are not the node's.
 // Thread rule: the loop's thread, unless a function says otherwise.
@@ -39,6 +40,7 @@ class IncidentWatch final : private NodeWatcher {
   void post_report(const RunReport& report);
   void post_event(TimelineEvent event);
   void set_uncovered(Uncovered uncovered);
+  void set_installation(Installation installation);
   // A program has opened the database without the VFS. That is a problem until the node stops.
   void post_bypass(const std::string& name);
   ProxyCounts& proxy_counts() { return proxy_counts_; }
@@ -46,8 +48,9 @@ class IncidentWatch final : private NodeWatcher {
  private:
   // A problem that was found at the last look.
   struct Open {
-    int64_t since_ms = 0;  // by Clock::boottime_ms()
-    int64_t revised_ms = 0;
+    int64_t since_ms = 0;     // by Clock::boottime_ms()
+    int64_t recorded_ms = 0;  // when its present event began
+    int64_t pause_ms = 0;     // until new details get an event of their own
     bool is_planned = false;
     TimelineEvent event{};  // without an id during the grace
   };
@@ -60,6 +63,8 @@ class IncidentWatch final : private NodeWatcher {
   TimelineEvent record(TimelineEvent event);
   void look();
   void follow_problems(Problems found);
+  void end_event(const Open& open, int64_t now_ms);
+  std::optional<StandbyStatus> standby_status() const;
   void record_lost_states();
   void follow_source();
   NodeSummary summary() const;
@@ -79,8 +84,9 @@ class IncidentWatch final : private NodeWatcher {
   ApplicationRecord application_{parts_.env.clock};
   ProxyCounts proxy_counts_;
   ProxyMeter proxy_{loop_, proxy_counts_, parts_.options.proxy.target.text()};
-  ProblemFinder finder_{parts_, {roles_, timeline_, changes_, application_, proxy_, relay_}};
+  ProblemFinder finder_{parts_, {roles_, timeline_, links_, changes_, application_, proxy_, relay_}};
   Uncovered uncovered_;
+  std::optional<Installation> installation_;
   std::map<std::string, Open> open_;
   std::unique_ptr<Timer> timer_;
   bool is_stopping_ = false;

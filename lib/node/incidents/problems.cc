@@ -42,7 +42,7 @@ std::string election_remedy(LeaseType type) {
 
 }  // namespace
 
-Problems ProblemFinder::find(const Uncovered& uncovered) {
+Problems ProblemFinder::find(const Uncovered& uncovered, const std::optional<StandbyStatus>& own) {
   Problems found;
   find_in_storage(found);
   if (roles_.role() == NodeRole::kStarting) return found;
@@ -51,6 +51,7 @@ Problems ProblemFinder::find(const Uncovered& uncovered) {
   find_in_databases(found);
   find_set_aside(found);
   find_in_application(found);
+  if (own) find_in_standbys(found, *own);
   find_in_proxy(found);
   if (!bypassed_.empty()) {
     found["bypass"] = {{.kind = "database",
@@ -205,7 +206,12 @@ void ProblemFinder::find_in_application(Problems& found) const {
   };
   const ApplicationRecord& record = sources_.application;
   const ApplicationState state = roles_.application();
-  if (state.is_suspended) {
+  if (state.is_held && roles_.role() == NodeRole::kPrimary) {
+    found["maintenance"] = {{event_kind::kApplication, Severity::kOutage, "an operator has stopped the application",
+                             "'litefs app start' on the primary starts it"},
+                            0,
+                            true};
+  } else if (state.is_suspended) {
     report(Severity::kOutage, "the application is frozen, as this node's lease was not renewed in time",
            "it goes on or moves when a primary is elected, which needs a majority of the voters or the lease's store",
            0);
@@ -233,8 +239,32 @@ void ProblemFinder::find_in_application(Problems& found) const {
   }
 }
 
+// Nothing but an administrator writes on a standby, mostly in a deploy.
+void ProblemFinder::find_in_standbys(Problems& found, const StandbyStatus& own) const {
+  const std::string undone = parts_.env.keeper ? parts_.env.keeper->status().undone : "";
+  if (!undone.empty() && parts_.options.proxy.standby) {
+    found["undone"] = {
+        {.kind = "files",
+         .what = "a change to " + undone + " on this standby was undone, as that file is replicated",
+         .remedy = "change it on the primary; or name it in files.exclude, so that each node has its own"}};
+  }
+  if (roles_.role() != NodeRole::kPrimary || !(parts_.options.proxy.standby || own.installation)) return;
+  for (const NodeSummary& node : sources_.links.others()) {
+    const std::string flaw = node.standby && !node.is_primary ? node.standby->flaw_beside(own) : "";
+    if (flaw.empty()) continue;
+    found["standby " + node.hostname] = {
+        {.kind = event_kind::kStandby,
+         .what = "a failover to " + node.hostname + " may not work: " + flaw,
+         .remedy = "unless a deploy is under way, install the application there as on the primary; "
+                   "application.compare says which files count"},
+        kBriefMs,
+        true};
+  }
+}
+
 void ProblemFinder::find_in_proxy(Problems& found) const {
-  if (found.contains("application") || found.contains("no-primary")) return;  // these are the cause
+  // These are the cause.
+  if (found.contains("application") || found.contains("maintenance") || found.contains("no-primary")) return;
   const ProxyStatus recent = sources_.proxy.recent(kProxyTroubleMs);
   const auto is_most = [&](uint64_t count) { return count >= kFailedRequestsMin && count * 2 > recent.requests; };
   const bool fail_all =

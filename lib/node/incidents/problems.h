@@ -12,6 +12,7 @@
 #include "node/incidents/changed_files.h"
 #include "node/incidents/primary_changes.h"
 #include "node/incidents/proxy_meter.h"
+#include "node/incidents/timeline_links.h"
 #include "node/status/files_status.h"
 
 namespace litefs {
@@ -32,6 +33,7 @@ class ProblemFinder {
   struct Sources {
     RoleMachine& roles;
     const EventTimeline& timeline;
+    const TimelineLinks& links;
     const PrimaryChanges& changes;
     const ApplicationRecord& application;
     const ProxyMeter& proxy;
@@ -40,7 +42,7 @@ class ProblemFinder {
 
   ProblemFinder(const RoleParts& parts, const Sources& sources) : parts_(parts), sources_(sources) {}
 
-  Problems find(const Uncovered& uncovered);
+  Problems find(const Uncovered& uncovered, const std::optional<StandbyStatus>& own);
   // Each of these is a problem for as long as it is put aside.
   void watch(const ChangedFile& file) { changed_.push_back(file); }
   void note_bypass(const std::string& name) { bypassed_ = name; }
@@ -57,6 +59,7 @@ class ProblemFinder {
   void find_in_databases(Problems& found) const;
   void find_set_aside(Problems& found);
   void find_in_application(Problems& found) const;
+  void find_in_standbys(Problems& found, const StandbyStatus& own) const;
   void find_in_proxy(Problems& found) const;
 
   const RoleParts& parts_;

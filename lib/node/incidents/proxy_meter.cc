@@ -39,7 +39,7 @@ void ProxyMeter::look(bool expects_application) {
   if (!expects_application || counts_.is_target_reached) return refusal_.clear();
   if (now_ms < next_dial_ms_) return;
   next_dial_ms_ = now_ms + 2 * kTargetDialMs;
-  dial_ = loop_.connect(target_, kTargetDialMs, [this](const Result<std::unique_ptr<Stream>>& stream) {
+  dial_ = loop_.connect_to_application(target_, kTargetDialMs, [this](const Result<std::unique_ptr<Stream>>& stream) {
     if (stream.ok()) counts_.is_target_reached = true;
     refusal_ = stream.ok() ? "" : stream.error().message();
   });

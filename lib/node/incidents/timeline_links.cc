@@ -184,6 +184,7 @@ TimelineLinks::Summaries::Summaries(std::vector<NodeSummary> all)
     : nodes(std::move(all)), text(TimelineMessage{.nodes = nodes}.line()) {
   for (const NodeSummary& node : nodes) {
     states += hex16(node.node.value) + (node.is_primary ? "p" : "r");
+    if (node.standby) states += std::to_string(static_cast<int>(node.standby->stage));
     for (const ApplicationStatus& application : node.applications) states += std::to_string(application.since_ms);
   }
 }

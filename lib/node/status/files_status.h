@@ -24,6 +24,7 @@ struct FilesStatus {
   std::string error{};              // why they go on differing
   std::vector<std::string> open{};  // some of the open logs and uploads, which are copied late
   std::string warning{};            // what the owner should look at, although the copy is up to date
+  std::string undone{};             // a file that a program has changed on this replica in the last minutes
 };
 
 // What the application writes, and a failover or a restore would not bring back.

@@ -7,6 +7,7 @@ node_sources += files(
   'regions.cc',
   'situation.cc',
   'situation_text.cc',
+  'standby_status.cc',
   'status.cc',
   'status_view.cc',
   'timeline_event.cc',

@@ -28,6 +28,20 @@ std::vector<const TimelineEvent*> Situation::problems() const {
   return found;
 }
 
+int64_t Situation::begin_of(const TimelineEvent& problem) const {
+  int64_t begin_ms = problem.at_ms;
+  for (auto one = timeline.rbegin(); one != timeline.rend(); ++one) {
+    if (one->node == problem.node && one->kind == problem.kind && one->at_ms + one->length_ms.value_or(0) == begin_ms)
+      begin_ms = one->at_ms;
+  }
+  return begin_ms;
+}
+
+const NodeSummary* Situation::primary() const {
+  const auto found = std::ranges::find(nodes, true, &NodeSummary::is_primary);
+  return found == nodes.end() ? nullptr : &*found;
+}
+
 const TimelineEvent* Situation::last_exit() const {
   const auto found = std::find_if(timeline.rbegin(), timeline.rend(),
                                   [](const TimelineEvent& event) { return event.kind == event_kind::kExit; });
@@ -39,12 +53,14 @@ void remove_arguments_and_output(NodeSummary& node) {
     application.command = application.command.substr(0, application.command.find(' '));
     application.output.clear();
   }
+  if (node.standby) node.standby->installation.reset();
 }
 
 // Events come from earlier releases too, whose texts have the command in no field of its own.
 void remove_arguments_and_output(TimelineEvent& event) {
   event.output.clear();
-  if (event.kind == event_kind::kApplication) event.what = event.what.substr(0, event.what.find(": "));
+  if (event.kind == event_kind::kApplication || event.kind == event_kind::kStandby)
+    event.what = event.what.substr(0, event.what.find(": "));
   if (event.kind == event_kind::kExit && !event.what.starts_with("the application "))
     event.what = "a command before the application has failed";
 }
@@ -73,7 +89,8 @@ void write_summary(JsonWriter& json, const NodeSummary& summary) {
   json.begin_object().key("node_id").value(hex16(summary.node.value)).key("hostname").value(summary.hostname);
   json.key("is_primary").value(summary.is_primary).key("applications").begin_array();
   for (const ApplicationStatus& application : summary.applications) write_application(json, application);
-  json.end_array().key("proxy");
+  write_standby(json.end_array().key("standby"), summary.standby);
+  json.key("proxy");
   if (const std::optional<ProxyStatus>& proxy = summary.proxy) {
     json.begin_object().key("period_ms").value(proxy->period_ms).key("requests").value(proxy->requests);
     json.key("failures").value(proxy->failures).key("server_errors").value(proxy->server_errors);
@@ -87,7 +104,8 @@ void write_summary(JsonWriter& json, const NodeSummary& summary) {
 NodeSummary read_summary(const Json& json) {
   NodeSummary summary{.node = {read_hex_id(json["node_id"])},
                       .hostname = read_short_text(json["hostname"]),
-                      .is_primary = json["is_primary"].is_true()};
+                      .is_primary = json["is_primary"].is_true(),
+                      .standby = read_standby(json["standby"])};
   const Json applications = json["applications"], proxy = json["proxy"];
   for (size_t i = 0; i < std::min(applications.size(), NodeSummary::kApplicationsMax); ++i)
     summary.applications.push_back(read_application(applications.at(i)));

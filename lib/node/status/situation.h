@@ -4,7 +4,8 @@
 //   "nodes": [{"node_id", "hostname", "is_primary",
 //              "applications": [{"command", "state": "running" | "failed" | "ended" | "stopped", "pid", "since_ms",
 //                                "restarts", "output": [lines]}],
-//              "proxy": {"period_ms", "requests", "failures", "server_errors", "waits", "waited_ms"} | null}],
+//              "proxy": {"period_ms", "requests", "failures", "server_errors", "waits", "waited_ms"} | null,
+//              "standby": see standby_status.h}],
 //   "timeline": [see timeline_event.h], the oldest first, "regions": see regions.h
 //
 // "nodes" begins with this node, and has those that it hears from now. Thread rule: plain values.
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "node/status/regions.h"
+#include "node/status/standby_status.h"
 #include "node/status/timeline_event.h"
 
 namespace litefs {
@@ -52,6 +54,7 @@ struct NodeSummary {
   bool is_primary = false;
   std::vector<ApplicationStatus> applications{};
   std::optional<ProxyStatus> proxy{};
+  std::optional<StandbyStatus> standby{};  // nothing: it has no such application, or is of an earlier release
 };
 
 struct Situation {
@@ -66,6 +69,10 @@ struct Situation {
   bool is_outage() const;
   // The events that last, outages first.
   std::vector<const TimelineEvent*> problems() const;
+  // When the problem began, of which this event may be a later stage.
+  int64_t begin_of(const TimelineEvent& problem) const;
+  // Null: this node hears of none.
+  const NodeSummary* primary() const;
   // The last time that an application has failed or was killed. Null: the timeline has none.
   const TimelineEvent* last_exit() const;
 };

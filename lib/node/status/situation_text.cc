@@ -40,6 +40,22 @@ std::set<size_t> choose_events(const std::vector<TimelineEvent>& events, size_t 
   return chosen;
 }
 
+std::string standbys_text(const Situation& situation) {
+  const NodeSummary* const primary = situation.primary();
+  std::string out;
+  for (const NodeSummary& node : situation.nodes) {
+    if (!primary || !primary->standby || node.is_primary || !node.standby) continue;
+    const std::string flaw = node.standby->flaw_beside(*primary->standby);
+    const bool is_compared = node.standby->installation && primary->standby->installation;
+    out += "standby " + printable(node.hostname) + ": " +
+           (!flaw.empty() ? printable(flaw)
+            : is_compared ? "has what the application needs to start"
+                          : "its guard waits; the application's files are not compared") +
+           "\n";
+  }
+  return out;
+}
+
 // "2026-12-25 09:30:00"
 std::string event_time_text(int64_t at_ms) { return rfc3339_text(at_ms).substr(0, 19).replace(10, 1, " "); }
 
@@ -48,8 +64,8 @@ std::string event_time_text(int64_t at_ms) { return rfc3339_text(at_ms).substr(0
 std::string problems_text(const Situation& situation, int64_t now_ms) {
   std::string out;
   for (const TimelineEvent* problem : situation.problems()) {
-    out += "PROBLEM on " + printable(problem->hostname) + ", for " + time_since(problem->at_ms, now_ms) + ": " +
-           printable(problem->what) + "\n  -> " + printable(problem->remedy) + "\n";
+    out += "PROBLEM on " + printable(problem->hostname) + ", for " + time_since(situation.begin_of(*problem), now_ms) +
+           ": " + printable(problem->what) + "\n  -> " + printable(problem->remedy) + "\n";
   }
   if (!out.empty() || situation.recent_incidents == 0) return out;
   return "No problem now, but " + number_of(situation.recent_incidents, "incident") +
@@ -92,10 +108,12 @@ std::string applications_text(const Situation& situation, int64_t now_ms) {
         out += quoted_output(application.output, kRunningOutputLines);
     }
   }
+  out += standbys_text(situation);
   if (const TimelineEvent* exit = situation.last_exit()) {
-    out += "last exit, on " + printable(exit->hostname) + " " + time_since(exit->at_ms, now_ms) +
+    const int64_t at_ms = exit->at_ms + exit->length_ms.value_or(0);
+    out += "last exit, on " + printable(exit->hostname) + " " + time_since(at_ms, now_ms) +
            " ago: " + printable(exit->what) + "\n";
-    if (situation.nodes.empty() || now_ms - exit->at_ms < kExplainedForMs) out += quoted_output(exit->output, SIZE_MAX);
+    if (situation.nodes.empty() || now_ms - at_ms < kExplainedForMs) out += quoted_output(exit->output, SIZE_MAX);
   }
   for (const NodeSummary& node : situation.nodes) {
     if (node.proxy) out += "proxy on " + printable(node.hostname) + ": " + proxy_sentence(*node.proxy) + "\n";

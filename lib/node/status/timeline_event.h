@@ -26,6 +26,7 @@ inline constexpr const char* kHandoff = "handoff";
 inline constexpr const char* kStepDown = "step-down";
 inline constexpr const char* kExit = "exit";
 inline constexpr const char* kApplication = "application";
+inline constexpr const char* kStandby = "standby";
 inline constexpr const char* kUncovered = "uncovered";
 inline constexpr const char* kNodeAway = "node-away";
 }  // namespace event_kind
@@ -46,7 +47,7 @@ struct TimelineEvent {
   int64_t at_ms = 0;
   std::optional<int64_t> length_ms{};
   bool lasts = false;  // it is a problem that has not ended
-  uint64_t count = 1;  // of equal events that this one stands for; the times are those of the last
+  uint64_t count = 1;  // of equal events that this one stands for; its length reaches to the last
   uint64_t id = 0;
   uint64_t revision = 0;  // of two copies with one id, the higher revision counts
   NodeId node{};

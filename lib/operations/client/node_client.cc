@@ -89,7 +89,8 @@ Status NodeClient::receive(const std::string& request, const std::function<Statu
   // Why the caller did not want more, as against why nothing came.
   Status taken;
   const auto go_on = [&] { return taken = check ? check() : check_ ? check_() : Status(); };
-  Status received = unix_receive({.path = socket_path(), .request = request, .timeout_ms = kSilenceMs, .check = go_on},
+  const int silence_ms = std::max(kSilenceMs, static_cast<int>(silence_max_.count()));
+  Status received = unix_receive({.path = socket_path(), .request = request, .timeout_ms = silence_ms, .check = go_on},
                                  [&](ByteView bytes) { return taken = greeted ? take(bytes) : greet(bytes); });
   if (!taken.ok()) return taken;
   if (first.starts_with(kLocalError)) return parse_local_error(first);

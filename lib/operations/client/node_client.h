@@ -32,6 +32,8 @@ class NodeClient {
   // The node at LiteFS's default address. `why` is added to the error where there is none.
   static NodeClient guessed(const std::string& why);
   // For the node's port. Its own user needs none, and asks through DATA/api.sock.
+  // For receive(), where the node works for long before it answers.
+  void set_silence_max(std::chrono::milliseconds time) { silence_max_ = time; }
   void set_login(LoginSources sources) { login_sources_ = std::move(sources); }
   // It is asked while any request waits, and its error ends that.
   void set_check(std::function<Status()> check) { check_ = std::move(check); }
@@ -78,6 +80,7 @@ class NodeClient {
   std::string data_dir_;
   HostPort address_;
   std::string why_guessed_;
+  std::chrono::milliseconds silence_max_{0};
   std::function<Status()> check_;
   std::optional<LoginSources> login_sources_;  // nothing: the node is known to have no TLS
 };

@@ -122,6 +122,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   TRY(services_->serve());
   is_serving_ = true;
   watch_coverage();
+  if (InstallationWatch::is_needed(options_)) installation_.emplace(node);
   if (StrayCommits::is_needed(options_)) stray_commits_.emplace(node);
   return {};
 }
@@ -184,6 +185,7 @@ void DaemonNode::begin_anew() {
   trace_.reset();
   primary_service_.reset();
   coverage_.reset();
+  installation_.reset();
   services_.reset();
   directory_.emplace(*files_, options_);
 }
@@ -191,6 +193,7 @@ void DaemonNode::begin_anew() {
 void DaemonNode::stop() {
   stray_commits_.reset();
   coverage_.reset();
+  installation_.reset();
   services_->stop();
   services_->node().set_front_end(nullptr);
   services_->close_proxy();  // after the handoff, so that requests which have waited go to the next primary

@@ -19,6 +19,7 @@
 #include "tools/daemon/coverage_watch.h"
 #include "tools/daemon/daemon.h"
 #include "tools/daemon/files_service.h"
+#include "tools/daemon/installation_watch.h"
 #include "tools/daemon/primary_service.h"
 #include "tools/daemon/store_nodes.h"
 #include "tools/daemon/trace_file.h"
@@ -91,6 +92,7 @@ class DaemonNode {
   std::unique_ptr<FilesService> keeper_;  // null without files.dir
   std::unique_ptr<NodeServices> services_;
   std::optional<CoverageWatch> coverage_;
+  std::optional<InstallationWatch> installation_;
   std::unique_ptr<PrimaryService> primary_service_;
   std::optional<TransactionTrace> trace_;
   std::unique_ptr<DaemonFrontEnd> front_end_;

@@ -53,7 +53,9 @@ FilesService::~FilesService() { FilesService::stop(); }
 Status FilesService::bring_files(Node& node, const std::function<bool()>& is_cancelled) {
   const Options& options = node.options();
   const NodeEnvironment& env = node.environment();
-  if (!options.lease.elects() || options.lease.is_in_bucket() || node.node_file().cluster() != 0 ||
+  // With the bucket's lease the first node leads by itself, unless first-data makes it wait for the others.
+  const bool leads_alone = options.lease.is_in_bucket() && options.lease.first_data.empty();
+  if (!options.lease.elects() || leads_alone || node.node_file().cluster() != 0 ||
       TRY(has_any_history(env.files, options.data_dir)))
     return {};
   const DirectorySurvey survey = TRY(survey_directories(settings_.files, database_place_of(options)));
@@ -403,6 +405,7 @@ FilesStatus FilesService::status() {
   if (status.error.empty()) status.error = report_.shortfall;
   status.warning = report_.warning;
   status.open = report_.late_files;
+  status.undone = report_.undone;
   return status;
 }
 

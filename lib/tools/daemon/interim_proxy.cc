@@ -74,11 +74,12 @@ void InterimProxy::accept(std::unique_ptr<Stream> client) {
   if (relays_.size() >= options_.proxy.connections_max) return;
   const RelayPointer relay = relays_.emplace_back(std::make_shared<Relay>(Relay{std::move(client)}));
   relay->used_ms = loop_->now_ms();
-  relay->dial = loop_->connect(options_.proxy.target.text(), kInterimConnectMaxMs,
-                               [this, weak = std::weak_ptr(relay)](Result<std::unique_ptr<Stream>> application) {
-                                 if (!application.ok()) return end(*weak.lock());
-                                 connect(weak.lock(), std::move(application).value());
-                               });
+  relay->dial =
+      loop_->connect_to_application(options_.proxy.target.text(), kInterimConnectMaxMs,
+                                    [this, weak = std::weak_ptr(relay)](Result<std::unique_ptr<Stream>> application) {
+                                      if (!application.ok()) return end(*weak.lock());
+                                      connect(weak.lock(), std::move(application).value());
+                                    });
 }
 
 void InterimProxy::connect(const RelayPointer& relay, std::unique_ptr<Stream> application) {

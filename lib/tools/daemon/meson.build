@@ -13,6 +13,8 @@ tools_sources += files(
   'freezer.cc',
   'guard.cc',
   'hidden_secrets.cc',
+  'installation_survey.cc',
+  'installation_watch.cc',
   'interim_proxy.cc',
   'job_process.cc',
   'lifeline.cc',

@@ -166,6 +166,23 @@ def handoff(site):
         primary.does("handoff")
 
 
+@act(weight=0)
+def maintenance(site):
+    """The operator stops the application for a write, starts it, and restarts it."""
+    site.settle()
+    primary = site.primary()
+    with site.guarded_application(primary) as count_starts:
+        is_stopped = primary.does("app", "stop")
+        starts = count_starts()
+        site.write()
+        if is_stopped and count_starts() != starts:
+            raise Violation("a stopped application stays stopped", f"{primary.name} has started it")
+        site.until("a primary starts the application", lambda: primary.does("promote") and primary.does("app", "start"))
+        starts = count_starts()
+        if primary.does("app", "restart"):
+            site.until("a restart starts the application", lambda: count_starts() > starts)
+
+
 @act(with_peers, with_lease("static"), weight=3)
 def force_promotion(site, node):
     """The operator kills the primary, and goes on from this replica."""

@@ -22,6 +22,9 @@
 #include "tls/replica_credential.h"
 #include "tls/secret.h"
 #include "tools/cli/commands/init_application.h"
+#include "tools/cli/commands/init_backup.h"
+#include "tools/cli/commands/init_config.h"
+#include "tools/cli/commands/init_neighbours.h"
 #include "tools/cli/commands/init_plan.h"
 #include "tools/cli/commands/init_regions.h"
 #include "tools/daemon/cli_config.h"
@@ -30,16 +33,8 @@
 namespace litefs {
 namespace {
 
-constexpr size_t kInitHostsMin = 3;
+constexpr size_t kInitHostsMin = 3;  // for raft
 constexpr size_t kInitHostsMax = 9;  // as lease.raft.peers
-constexpr const char* kInitBackupSection =
-    R"(# Uploads every transaction, so that 'litefs restore' can bring back any moment.
-# Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
-# backup:
-#   url: s3://BUCKET/PREFIX           # or file:///PATH
-#   key-file: /etc/litefs-backup.key  # from 'litefs secret new FILE'; keep a copy elsewhere
-
-)";
 
 // RFC 1123, with the underscores that container names have.
 bool is_dns_name(const std::string& host) {
@@ -86,7 +81,7 @@ Result<HostPort> parse_init_host(CliCall& call, const std::string& word) {
   return address;
 }
 
-// Hosts may stand behind "--", too, unless the first is also a program.
+// Hosts may stand behind "--", too, unless something else there or before points to a program.
 std::vector<std::string> init_application(CliCall& call) {
   const std::vector<std::string>& words = call.words();
   const auto is_host = [](const std::string& word) {
@@ -94,7 +89,8 @@ std::vector<std::string> init_application(CliCall& call) {
   };
   const auto first = words.end() - static_cast<ptrdiff_t>(call.words_behind_dashes());
   const size_t before = words.size() - call.words_behind_dashes();
-  const bool may_be_hosts = before < kInitHostsMin && words.size() >= kInitHostsMin && !call.has("target");
+  const bool has_application = call.has("target") || call.has("app-dir") || call.has("files");
+  const bool may_be_hosts = before < 2 && words.size() >= kInitHostsMin && !has_application;
   const auto is_plain_host = [&](const std::string& word) {
     return word[0] != '-' && word.find('/') == std::string::npos && is_host(word);
   };
@@ -106,13 +102,22 @@ std::vector<std::string> init_application(CliCall& call) {
 
 Status plan_application(CliCall& call, InitPlan& plan) {
   plan.command = init_application(call);
-  plan.backup_url = call.value("backup");
+  for (const std::string flag : {"listen", "target", "balancer", "health"}) {
+    if (call.has(flag) && plan.command.empty()) return call.wrong("-" + flag + " is for an application behind '--'");
+  }
+  plan.balancers = call.values("balancer");
+  for (const std::string& balancer : plan.balancers) {
+    if (const Result<AddressRange> range = AddressRange::parse(balancer); !range.ok())
+      return call.wrong_value("-balancer: " + printable(range.error().message()));
+  }
+  plan.health_path = call.value("health");
+  if (call.has("health") && !plan.health_path.starts_with('/'))
+    return call.wrong_value("-health is a path, such as /up");
   for (const auto& [flag, address] : {std::pair("listen", &plan.listen), std::pair("target", &plan.target)}) {
     if (!call.has(flag)) continue;
-    if (plan.command.empty()) return call.wrong(std::string("-") + flag + " is for an application behind '--'");
     const std::string text = call.value(flag);
-    const Result<HostPort> parsed =
-        parse_listen_address(text.find(':') == text.npos ? address->host + ":" + text : text);
+    const auto parse = address == &plan.target ? parse_application_address : parse_listen_address;
+    const Result<HostPort> parsed = parse(text.find(':') == text.npos ? address->host + ":" + text : text);
     if (!parsed.ok()) return call.wrong_value(std::string("-") + flag + ": " + parsed.error().message());
     *address = parsed.value();
   }
@@ -139,6 +144,8 @@ Result<InitPlan> plan_init(CliCall& call) {
   InitPlan plan{.serves = !call.has("mount"), .joins = call.has("join"), .top = top};
   TRY(plan_application(call, plan));
   TRY(plan_files(call, plan));
+  TRY(plan_backup(call, plan));
+  const Neighbours neighbours = TRY(plan_name(call, plan));
   plan.may_mount =
       call.mount().exists() && !call.has("serve") && (plan.command.empty() || !plan.serves) && !plan.has_app_dir;
   if (!plan.serves && !plan.may_mount)
@@ -148,12 +155,12 @@ Result<InitPlan> plan_init(CliCall& call) {
     for (const std::string flag : {"first-data", "join", "everywhere", "home", "region"}) {
       if (call.has(flag)) return call.wrong("-" + flag + " is for a cluster");
     }
-    plan.nodes.push_back({.directory = top, .address = {"", kInitPort}});
+    plan.nodes.push_back({.directory = top, .address = {"", neighbours.node_port}});
     return plan;
   }
-  if (words.size() < kInitHostsMin || words.size() > kInitHostsMax) {
-    return call.wrong("init takes no host for one node, or 3 to 9 for a cluster: fewer than 3 survive no failure");
-  }
+  if (words.size() < (plan.backup_url.empty() ? kInitHostsMin : 2) || words.size() > kInitHostsMax)
+    return call.wrong(
+        "init takes no host for one node, or 3 to 9 for a cluster; 2 need -backup, to elect by the bucket");
   for (std::string word : words) {
     const std::string region = TRY(take_region(call, word));
     const HostPort address = TRY(parse_init_host(call, word));
@@ -166,7 +173,8 @@ Result<InitPlan> plan_init(CliCall& call) {
     if (is_loopback_host(node.address.host) != is_trial) {
       return call.wrong("other machines cannot reach a node at localhost: name all nodes localhost, or none");
     }
-    if (node.address.port == 0) node.address.port = static_cast<uint16_t>(kInitPort + (is_trial ? i : 0));
+    if (node.address.port == 0)
+      node.address.port = static_cast<uint16_t>(is_trial ? kInitPort + i : neighbours.node_port);
     node.name = is_trial ? "node" + std::to_string(i + 1) : node.address.host;
     std::string folder = node.name;
     std::replace(folder.begin(), folder.end(), ':', '_');  // scp would take it for a host
@@ -182,127 +190,8 @@ Result<InitPlan> plan_init(CliCall& call) {
   if (call.has("first-data") && plan.first_data == kAnyFirstData)
     return call.wrong_value("-first-data names one of the nodes, such as " + plan.nodes[0].name);
   TRY(plan_regions(call, plan));
+  if (!is_trial) TRY(neighbours.check(call, plan));
   return plan;
-}
-
-// In double quotes, and safe from the replacing of variables.
-std::string init_yaml_string(const std::string& text) {
-  std::string quoted = "\"";
-  for (const char c : text) {
-    if (c == '"' || c == '\\') quoted += '\\';
-    quoted.append(c == '$' ? 2 : 1, c);
-  }
-  return quoted + "\"";
-}
-
-std::string init_application_text(const InitPlan& plan, const InitNode& node) {
-  std::string text =
-      plan.is_everywhere ? "\n# A replica commits its transactions at the primary.\nreplica-writes: forward\n" : "";
-  if (plan.command.empty()) return text;
-  const ptrdiff_t index = &node - plan.nodes.data();
-  const HostPort target = plan.address_for(plan.target, plan.is_everywhere ? index : 0);
-  std::string line = plan.is_everywhere && plan.is_local() ? "env PORT=" + std::to_string(target.port) : "";
-  for (const std::string& word : plan.command) line += (line.empty() ? "" : " ") + shell_word(word);
-  return text + "\n# The application runs on " +
-         (plan.is_everywhere ? "every node" : "the primary alone, and moves with it") +
-         ".\nexec:\n  - cmd: " + init_yaml_string(line) + (plan.is_everywhere ? "" : "\n    if-primary: true") +
-         "\n    restart: always\n\n" + "# Clients connect to addr, on any node. The application listens at target.\n" +
-         "proxy:\n  addr: " + init_yaml_string(plan.address_for(plan.listen, index).text()) +
-         "\n  target: " + init_yaml_string(target.text()) + (plan.is_everywhere ? "\n  db: \"*\"" : "") +
-         "\n  primary-redirect-timeout: 30s\n";
-}
-
-std::string init_files_text(const InitPlan& plan, const InitNode& node) {
-  if (plan.directories.empty()) return "";
-  const auto list = [](const std::vector<std::string>& items) {
-    std::string text;
-    for (const std::string& item : items) text += (text.empty() ? "" : ", ") + init_yaml_string(item);
-    return "[" + text + "]";
-  };
-  const std::vector<std::string> own = plan.directories_of(node);
-  std::vector<std::string> excluded = plan.excluded;
-  for (std::string& pattern : excluded) {
-    for (size_t i = 0; i < own.size(); ++i) {
-      if (is_inside(pattern, plan.directories[i])) pattern.replace(0, plan.directories[i].size(), own[i]);
-    }
-  }
-  // Each node has its own configuration, and the secret must not go into the backup.
-  const auto has_config = [&](const std::string& directory) { return is_inside(node.directory, directory); };
-  for (const InitNode& each : std::ranges::any_of(own, has_config) ? plan.nodes : std::vector<InitNode>()) {
-    const bool is_shared = plan.layout == InitLayout::kOneNode || std::ranges::find(own, each.directory) != own.end();
-    excluded.push_back(literal_pattern(each.directory) + (is_shared ? "/litefs.*" : ""));
-  }
-  const auto has_credential = [&](const std::string& directory) { return is_inside(plan.top, directory); };
-  if (plan.is_everywhere && std::ranges::any_of(own, has_credential))
-    excluded.push_back(literal_pattern(plan.top + "/" + kInitCredentialName));
-  std::string serve = "# The databases are found here.\nserve:\n  dir: " + init_yaml_string(own.front()) + "\n";
-  if (!plan.no_databases.empty())
-    serve += "  # These are copied as files, as their program does not use WAL mode.\n  exclude: " +
-             list(plan.no_databases) + "\n";
-  return (plan.has_app_dir ? serve + "\n" : "") +
-         "# These files are replicated and backed up with the databases.\nfiles:\n  dir: " + list(own) +
-         "\n  exclude: " + list(excluded) + "\n\n";
-}
-
-std::string init_durability_text(const InitPlan& plan) {
-  if (plan.layout == InitLayout::kOneNode) {
-    return plan.backup_url.empty()
-               ? ""
-               : "\n# Responses and 'litefs sync' wait for the backup.\ndurability:\n  level: backup\n";
-  }
-  const std::string waits = plan.command.empty() ? "A commit" : "A response";
-  return "\n# " + waits + " waits until a majority has synced it, so neither a failover nor a power cut loses it.\n" +
-         "durability:\n  level: quorum\n  durable: true\n" +
-         (plan.command.empty() ? "  # With 'litefs serve', only programs that 'litefs run' has started can write.\n"
-                                 "  # Nothing can bar the others from a new database, or while this node is down.\n"
-                                 "  unguarded-writers: refuse\n"
-                               : "  at: response\n");
-}
-
-std::string init_cluster_text(const InitPlan& plan, const InitNode& node) {
-  if (plan.layout == InitLayout::kOneNode) return "lease:\n  type: static\n  candidate: true\n";
-  const auto url_of = [](const HostPort& address) { return init_yaml_string("http://" + address.text()); };
-  std::ostringstream text;
-  if (plan.joins) {
-    text << "# A read replica, which asks the peers for the primary.\nlease:\n  type: raft\n  candidate: false\n";
-  } else {
-    text << (plan.first_data == kAnyFirstData
-                 ? "# The cluster begins when every node has started once, with the databases that they bring.\n"
-                 : "# The cluster begins when every node has started once, with the databases of this node.\n")
-         << "# Remove first-data then, so that nodes without their volumes cannot begin a second, empty cluster.\n"
-         << "cluster:\n  id: " << init_yaml_string(hex16(plan.cluster_id))
-         << "\n  first-data: " << init_yaml_string(plan.first_data) << "\n\n";
-    text << "lease:\n  type: raft\n  hostname: " << init_yaml_string(node.name)
-         << "\n  advertise-url: " << url_of(node.address) << "\n";
-  }
-  if (!node.region.empty()) text << "  region: " << init_yaml_string(node.region) << "\n";
-  if (!plan.home_region.empty()) text << "  home-region: " << init_yaml_string(plan.home_region) << "\n";
-  text << "  raft:\n    peers:\n";
-  for (const HostPort& voter : plan.voters) text << "      - " << url_of(voter) << "\n";
-  return text.str();
-}
-
-std::string init_config_text(const InitPlan& plan, const InitNode& node) {
-  const HostPort listen{plan.layout == InitLayout::kOneMachine ? node.address.host : "", node.address.port};
-  std::ostringstream text;
-  // /litefs is the default of `litefs mount`, and without the key `doctor` checks for no mount.
-  if (!plan.serves || (plan.may_mount && plan.is_local())) {
-    text << "# Only for 'litefs mount': applications then open their databases here.\n"
-         << "fuse:\n  dir: " << init_yaml_string(plan.mount_dir(node)) << "\n\n";
-  }
-  text << init_files_text(plan, node)
-       << (plan.serves && !plan.has_app_dir ? "# Applications open their databases in the subdirectory db.\n" : "")
-       << "data:\n  dir: " << init_yaml_string(plan.data_dir(node)) << "\n\n"
-       << "http:\n  addr: " << init_yaml_string(listen.text()) << "\n\n"
-       << "# The port speaks only TLS. Whoever has this secret can read and replace every database.\n"
-       << "security:\n  secret-file: "
-       << init_yaml_string((plan.is_local() || plan.joins ? node.directory : "/etc") + "/" + kInitSecretName) << "\n\n";
-  if (!plan.backup_url.empty()) {
-    text << "backup:\n  url: " << init_yaml_string(plan.backup_url) << "\n  restore-if-empty: true\n\n";
-  } else if (!plan.joins) {
-    text << kInitBackupSection;
-  }
-  return text.str() + init_cluster_text(plan, node) + init_durability_text(plan) + init_application_text(plan, node);
 }
 
 // A directory's name may have bytes that YAML refuses, or reads as something else.
@@ -310,7 +199,7 @@ Result<Options> check_init_config(const InitPlan& plan, const InitNode& node, co
   const OptionsContext context{.variable = [](const std::string&) { return std::optional<std::string>(); },
                                .hostname = machine_hostname(),
                                .working_directory = node.directory};
-  Result<Options> read = parse_options(text, kInitConfigName, context);
+  Result<Options> read = parse_options(text, plan.config_name(), context);
   if (read.ok()) read.value().program.serve.is_on = plan.serves;
   if (read.ok() ? read.value().data_dir == plan.data_dir(node)
                 : !plan.command.empty() || !plan.backup_url.empty() || !plan.directories.empty())
@@ -399,14 +288,22 @@ Result<UnitUser> choose_unit_user(CliCall& call, const InitPlan& plan) {
   return plan.has_unit() && !plan.joins ? find_unit_user(paths) : UnitUser();
 }
 
+std::string init_config_flag(const InitPlan& plan) {
+  return plan.name.empty() ? "" : " -config /etc/" + plan.config_name();
+}
+
 std::string init_service_steps(const InitPlan& plan) {
   if (plan.has_unit()) {
     const std::string& user = plan.user.name;
     const std::string warning =
         user == "root" ? "\nThe unit runs the application as root; -user names another user.\n" : "";
     return warning + "\nStop the application's own service. Each machine needs its program, and the user " + user +
-           ".\nThen start the node on each machine:\n  systemctl enable --now --no-block /etc/" + kInitUnitName +
-           "\n\nOr, without systemd, as that user:\n  litefs serve\n";
+           ".\nThen start the node on each machine:\n  systemctl enable --now --no-block /etc/" + plan.unit_name() +
+           "\n\nOr, without systemd, as that user:\n  litefs serve" + init_config_flag(plan) + "\n";
+  }
+  if (!plan.name.empty()) {
+    return std::string("\nThen start the node on each machine:\n  litefs ") + (plan.serves ? "serve" : "mount") +
+           init_config_flag(plan) + "\n";
   }
   return std::string("\nThen start the node on each machine:\n  ") + (plan.serves ? "litefs serve" : "litefs mount") +
          "\n\nOr, with the Debian package, start it as a service:\n" +
@@ -430,12 +327,12 @@ std::string init_databases_text(const InitPlan& plan) {
 
 std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   const std::string start = plan.serves ? "litefs serve" : "litefs mount";
-  const auto config_of = [](const InitNode& node) {
-    return " -config " + shell_word(node.directory + "/" + kInitConfigName);
+  const auto config_of = [&](const InitNode& node) {
+    return " -config " + shell_word(node.directory + "/" + plan.config_name());
   };
   const InitNode& first = plan.nodes[0];
   std::ostringstream text;
-  text << "Wrote " << kInitConfigName << " and " << kInitSecretName << " in:\n";
+  text << "Wrote " << plan.config_name() << " and " << plan.secret_name() << " in:\n";
   for (const InitNode& node : plan.nodes) text << "  " << node.directory << "\n";
   if (plan.is_local()) {
     text << (plan.layout == InitLayout::kOneNode ? "\nStart the node:\n" : "\nStart each node in its own terminal:\n");
@@ -444,12 +341,14 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
     text << "\nCopy each node's files to /etc on its machine:\n";
     for (const InitNode& node : plan.nodes) {
       const bool is_ipv6 = node.name.find(':') != std::string::npos;
-      text << "  scp -p " << shell_word(node.directory) << (plan.has_unit() ? "/litefs* root@" : "/litefs.* root@")
-           << (is_ipv6 ? "'[" + node.name + "]'" : node.name) << ":/etc/\n";
+      text << "  scp -p " << shell_word(node.directory) << "/" << plan.stem()
+           << (plan.has_unit() ? "* root@" : ".* root@") << (is_ipv6 ? "'[" + node.name + "]'" : node.name)
+           << ":/etc/\n";
     }
     text << init_service_steps(plan);
   }
-  text << "\nSee how it runs:\n  litefs status" << (plan.is_local() ? config_of(first) : "") << "\n\n"
+  text << "\nSee how it runs:\n  litefs status" << (plan.is_local() ? config_of(first) : init_config_flag(plan))
+       << "\n\n"
        << init_databases_text(plan)
        << (plan.is_everywhere ? "Every node takes writes, and the primary commits them.\n"
                               : "Only the primary takes writes; 'litefs status' names it.\n");
@@ -465,8 +364,8 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
     text << "Once the cluster runs, remove first-data from each configuration.\n";
   text << can_lose
        << (plan.layout == InitLayout::kOneNode && plan.backup_url.empty() ? " -backup URL mends that.\n" : "\n")
-       << "Keep " << kInitSecretName << " private, and out of version control.\n";
-  return text.str() + (plan.is_everywhere ? regions_text(plan) : "");
+       << "Keep " << plan.secret_name() << " private, and out of version control.\n";
+  return text.str() + backup_steps(plan) + neighbours_text(plan) + (plan.is_everywhere ? regions_text(plan) : "");
 }
 
 std::string init_json(const InitPlan& plan) {
@@ -475,8 +374,8 @@ std::string init_json(const InitPlan& plan) {
                                                    : "wrote the configuration and a new secret");
   json.key("nodes").begin_array();
   for (const InitNode& node : plan.nodes) {
-    json.begin_object().key("config").value(node.directory + "/" + kInitConfigName);
-    json.key("secret_file").value(node.directory + "/" + kInitSecretName).end_object();
+    json.begin_object().key("config").value(node.directory + "/" + plan.config_name());
+    json.key("secret_file").value(node.directory + "/" + plan.secret_name()).end_object();
   }
   json.end_array();
   if (plan.is_everywhere && !plan.joins) {
@@ -491,7 +390,8 @@ Status write_read_replica(const InitPlan& plan) {
   const std::string credential = TRY(credential_to_join());
   const std::string config = init_config_text(plan, plan.nodes.front());
   TRY(check_init_config(plan, plan.nodes.front(), config));
-  const std::string config_path = plan.top + "/" + kInitConfigName, secret_path = plan.top + "/" + kInitSecretName;
+  const std::string config_path = plan.top + "/" + plan.config_name(),
+                    secret_path = plan.top + "/" + plan.secret_name();
   const std::unique_ptr<FileSystem> disk = posix_file_system();
   const auto has = [&](const std::string& path, const std::string& text) {
     const Result<Bytes> content = disk->read_all(path, text.size());
@@ -514,10 +414,10 @@ Status write_read_replica(const InitPlan& plan) {
 // Only with -user, as a container needs none. A unit that is there may have been edited. Answers how to start it.
 Result<std::string> write_read_replicas_unit(const InitPlan& plan) {
   if (plan.user.name.empty()) return std::string();
-  const std::string path = plan.top + "/" + kInitUnitName;
+  const std::string path = plan.top + "/" + plan.unit_name();
   NewFiles files;
-  const Status written =
-      files.write(path, application_unit({plan.user, plan.directories, absolute_path("."), plan.top}), 0644);
+  const Status written = files.write(
+      path, application_unit({plan.user, plan.directories, absolute_path("."), plan.stem(), plan.top}), 0644);
   if (!written.ok() && written.error().code() != ErrorCode::kExists) return written.error();
   files.keep();
   return "Start it as a service:\n  systemctl enable --now --no-block " + shell_word(path) + "\n";
@@ -543,11 +443,11 @@ Result<int> init_command(CliCall& call) {
   for (const InitNode& node : plan.nodes) {
     const std::string config = init_config_text(plan, node);
     TRY(files.make_directories(node.directory));
-    TRY(files.write(node.directory + "/" + kInitConfigName, config, 0644));
-    TRY(files.write(node.directory + "/" + kInitSecretName, secret + "\n", 0600));
+    TRY(files.write(node.directory + "/" + plan.config_name(), config, plan.backup_keys.empty() ? 0644 : 0600));
+    TRY(files.write(node.directory + "/" + plan.secret_name(), secret + "\n", 0600));
     if (plan.has_unit())
-      TRY(files.write(node.directory + "/" + kInitUnitName,
-                      application_unit({plan.user, plan.directories, absolute_path(".")}), 0644));
+      TRY(files.write(node.directory + "/" + plan.unit_name(),
+                      application_unit({plan.user, plan.directories, absolute_path("."), plan.stem()}), 0644));
     can_lose = what_can_be_lost(TRY(check_init_config(plan, node, config)));
     TRY(posix_file_system()->sync_directory(node.directory));
   }

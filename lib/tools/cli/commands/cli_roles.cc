@@ -77,11 +77,25 @@ Result<int> handoff_command(CliCall& call) {
     }
   }
   if (node.is_remote()) {
-    TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor)));
+    TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor), {.silence_max = HttpPatience::kLong}));
     call.show_done(call.out(), successor + " is the primary");
   } else {
+    node.set_silence_max(HttpPatience::kLong);
     call.show_done(call.out(), TRY(node.receive_text(handoff_request(successor))));
   }
+  return 0;
+}
+
+Result<int> app_command(CliCall& call) {
+  const std::string action = call.words().size() == 1 ? call.words()[0] : "";
+  if (action != "stop" && action != "start" && action != "restart")
+    return call.wrong("app takes stop, start or restart");
+  NodeClient node = TRY(call.node());
+  node.set_silence_max(HttpPatience::kLong);
+  const std::string answer =
+      TRY(node.is_remote() ? node.fetch("POST", "/app?action=" + action, {.silence_max = HttpPatience::kLong})
+                           : node.receive_text(app_request(action)));
+  call.show_done(call.out(), without_blanks(answer));
   return 0;
 }
 

@@ -7,6 +7,7 @@ namespace litefs {
 
 Result<int> promote_command(CliCall& call);
 Result<int> handoff_command(CliCall& call);
+Result<int> app_command(CliCall& call);
 Result<int> cluster_command(CliCall& call);
 
 }  // namespace litefs

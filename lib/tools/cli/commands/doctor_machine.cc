@@ -21,6 +21,7 @@
 #include "env/write_watch.h"
 #include "node/status/status.h"
 #include "tools/cli/commands/doctor.h"
+#include "tools/daemon/installation_watch.h"
 
 namespace litefs {
 namespace {
@@ -163,7 +164,7 @@ void examine_ports(Examination& exam) {
   if (!exam.status) return;
   if (proxy.standby && (*exam.status)["role"].text() != "primary")
     return exam.ok("ports", "proxy.target is not tried, as the application runs only on the primary");
-  const Status reached = BlockingHttp().connect(reachable_here(proxy.target));
+  const Status reached = try_connecting(proxy.target);
   if (reached.ok()) return exam.ok("ports", "proxy.target " + proxy.target.text() + " takes connections");
   exam.problem("ports", "proxy.target: " + reached.error().message(), "start the application, or change proxy.target");
 }

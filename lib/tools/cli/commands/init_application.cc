@@ -177,19 +177,21 @@ Result<UnitUser> find_unit_user(const std::vector<std::string>& paths) {
 }
 
 std::string application_unit(const ApplicationUnit& unit) {
-  const auto& [user, directories, working_directory, config_directory] = unit;
-  const std::string config = unit_word(config_directory + "/litefs.yml");
+  const auto& [user, directories, working_directory, stem, config_directory] = unit;
+  const std::string config = unit_word(config_directory + "/" + stem + ".yml");
+  const std::string secret = unit_word(config_directory + "/" + stem + ".secret");
   std::error_code unknown;
   std::ostringstream text;
   text << "# Runs the node, which runs the application.\n"
        << "[Unit]\nDescription=An application on replicated SQLite\nWants=network-online.target\n"
-       << "After=network-online.target\nConflicts=litefs-serve.service litefs-mount.service\nStartLimitIntervalSec=0\n";
+       << "After=network-online.target\n"
+       << (stem == "litefs" ? "Conflicts=litefs-serve.service litefs-mount.service\n" : "")
+       << "StartLimitIntervalSec=0\n";
   for (const std::string& directory : directories) text << "RequiresMountsFor=" << unit_word(directory) << "\n";
   text << "\n[Service]\nType=notify\nUser=" << user.name << "\nGroup=" << user.group << "\n"
        << "# Copy the Environment lines of the application's former unit here.\nEnvironment=HOSTNAME=%H\n"
-       << "WorkingDirectory=-" << unit_value(working_directory) << "\nStateDirectory=litefs\n"
-       << "ExecStartPre=+chown " << user.name << " " << config << " " << unit_word(config_directory + "/litefs.secret")
-       << "\n";
+       << "WorkingDirectory=-" << unit_value(working_directory) << "\nStateDirectory=" << stem << "\n"
+       << "ExecStartPre=+chown " << user.name << " " << config << " " << secret << "\n";
   for (const std::string& directory : directories) {
     text << "ExecStartPre=+mkdir -p " << unit_word(directory) << "\n"
          << "ExecStartPre=-+chown --from=root " << user.name << ":" << user.group << " " << unit_word(directory)

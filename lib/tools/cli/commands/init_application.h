@@ -11,8 +11,6 @@
 
 namespace litefs {
 
-inline constexpr const char* kInitUnitName = "litefs-app.service";
-
 // Of the directories that a node with these options would replicate.
 Result<DirectorySurvey> survey_application(Options options);
 // The names of the SQLite files among the databases whose journal has outlasted its transaction. Their programs ask for
@@ -42,7 +40,8 @@ struct ApplicationUnit {
   UnitUser user{};
   std::vector<std::string> directories{};
   std::string working_directory{};
-  std::string config_directory = "/etc";  // has litefs.yml and litefs.secret
+  std::string stem{};                     // of the names of its configuration, secret and data directory
+  std::string config_directory = "/etc";  // has the first two
 };
 // The package's unit keeps its service from all files but the node's own, which suits no application.
 std::string application_unit(const ApplicationUnit& unit);

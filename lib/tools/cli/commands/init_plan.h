@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "config/options.h"
@@ -14,8 +15,6 @@
 namespace litefs {
 
 inline constexpr uint16_t kInitPort = 20202;
-inline constexpr const char* kInitConfigName = "litefs.yml";
-inline constexpr const char* kInitSecretName = "litefs.secret";
 inline constexpr const char* kInitCredentialName = "replica.secret";
 
 enum class InitLayout { kOneNode, kOneMachine, kMachines };
@@ -27,12 +26,14 @@ struct InitNode {
   std::string region{};
 };
 
+// It has over 25 fields, as each flag of the command has one.
 struct InitPlan {
   InitLayout layout = InitLayout::kOneNode;
   bool serves = true;             // the next steps name `litefs serve`
   bool may_mount = false;         // the configuration also works with `litefs mount`
   bool joins = false;             // the one node is a read replica of a cluster that exists
   bool is_everywhere = false;     // every node runs the application, and not only the primary
+  std::string name{};             // of the application, where a machine has several
   std::string top{};              // the directory that is written to; absolute
   std::vector<InitNode> nodes{};  // that get files
   std::vector<HostPort> voters{};
@@ -40,9 +41,12 @@ struct InitPlan {
   std::vector<std::string> command{};  // of an application that is to run behind the proxy
   HostPort listen{"", 8080};           // the proxy; on one machine, the first node's
   HostPort target{"localhost", 3000};
+  std::vector<std::string> balancers{};
+  std::string health_path{};
   std::string backup_url{};
-  std::vector<std::string> directories{};  // of the application's files; absolute
-  bool has_app_dir = false;                // the first one has the databases, too
+  std::vector<std::pair<std::string, std::string>> backup_keys{};  // further ones, which may be secret
+  std::vector<std::string> directories{};                          // of the application's files; absolute
+  bool has_app_dir = false;                                        // the first one has the databases, too
   std::vector<std::string> excluded{};
   std::vector<std::string> no_databases{};  // patterns for serve.exclude
   std::vector<std::string> databases{};     // that this machine has there
@@ -51,8 +55,13 @@ struct InitPlan {
   std::string first_data = kAnyFirstData;
 
   bool is_local() const { return layout != InitLayout::kMachines; }
+  bool is_pair() const { return voters.size() == 2; }
+  std::string stem() const { return name.empty() ? "litefs" : "litefs-" + name; }
+  std::string config_name() const { return stem() + ".yml"; }
+  std::string secret_name() const { return stem() + ".secret"; }
+  std::string unit_name() const { return (name.empty() ? "litefs-app" : stem()) + ".service"; }
   std::string data_dir(const InitNode& node) const {
-    return is_local() ? node.directory + "/litefs-data" : "/var/lib/litefs";
+    return is_local() ? node.directory + "/" + stem() + "-data" : "/var/lib/" + stem();
   }
   // In a trial, only the first node can have the application's own directories.
   std::vector<std::string> directories_of(const InitNode& node) const {
@@ -64,14 +73,14 @@ struct InitPlan {
   }
   // In a trial, each further node takes the next port.
   HostPort address_for(HostPort first, ptrdiff_t index) const {
-    if (layout == InitLayout::kOneMachine) first.port = static_cast<uint16_t>(first.port + index);
+    if (layout == InitLayout::kOneMachine && !first.is_unix()) first.port = static_cast<uint16_t>(first.port + index);
     return first;
   }
   bool has_unit() const {
     return layout == InitLayout::kMachines && serves && (!command.empty() || !directories.empty());
   }
   std::string mount_dir(const InitNode& node) const {
-    return is_local() ? node.directory + "/litefs-mount" : "/litefs";
+    return is_local() ? node.directory + "/" + stem() + "-mount" : "/" + stem();
   }
 };
 

@@ -35,6 +35,7 @@ Status plan_join(CliCall& call, InitPlan& plan) {
 
 // The read replica of the printed line takes the ports behind the voters'.
 Status check_trial_ports(CliCall& call, const InitPlan& plan) {
+  if (plan.target.is_unix()) return call.wrong_value("in a trial each node's application needs a port as its -target");
   const int last = static_cast<int>(plan.nodes.size());
   if (std::abs(plan.listen.port - plan.target.port) > last &&
       std::max(plan.listen.port, plan.target.port) + last <= UINT16_MAX)
@@ -57,6 +58,9 @@ Result<std::string> take_region(CliCall& call, std::string& host) {
 Status plan_regions(CliCall& call, InitPlan& plan) {
   const bool has_regions = voters_in(plan, "") == 0;
   plan.is_everywhere = plan.joins || has_regions || call.has("everywhere") || (!plan.serves && !plan.command.empty());
+  if (plan.is_everywhere && plan.is_pair())
+    return call.wrong(
+        "with two machines the application runs on the primary alone; regions and -everywhere need three");
   if (plan.joins) return plan_join(call, plan);
   if (call.has("region")) return call.wrong("-region goes with -join; name a voter as HOST@REGION");
   if (!has_regions && voters_in(plan, "") != std::ssize(plan.nodes))
@@ -83,6 +87,8 @@ Result<std::string> credential_to_join() {
 std::string join_command(const InitPlan& plan) {
   const std::string directory = plan.is_local() ? plan.top + "/replica" : "/etc";
   std::vector<std::string> words = {"litefs", "init", "-join", plan.serves ? "-serve" : "-mount", "-dir", directory};
+  if (!plan.name.empty()) words.insert(words.end(), {"-name", plan.name});
+  for (const std::string& balancer : plan.balancers) words.insert(words.end(), {"-balancer", balancer});
   for (const HostPort& voter : plan.voters) words.push_back(voter.text());
   const std::vector<std::string> own = plan.directories_of({.directory = directory});
   for (size_t i = 0; i < own.size(); ++i)
@@ -98,7 +104,7 @@ std::string join_command(const InitPlan& plan) {
   std::string line = "LITEFS_SECRET=$(cat " + shell_word(credential) + ")";
   for (const std::string& word : words) line += " " + shell_word(word);
   return line + " && litefs " + (plan.serves ? "serve" : "mount") + " -config " +
-         shell_word(directory + "/" + kInitConfigName);
+         shell_word(directory + "/" + plan.config_name());
 }
 
 std::string regions_text(const InitPlan& plan) {

@@ -28,5 +28,8 @@ tools_sources += files(
   'doctor_security.cc',
   'doctor_start.cc',
   'init_application.cc',
+  'init_backup.cc',
+  'init_config.cc',
+  'init_neighbours.cc',
   'init_regions.cc',
 )

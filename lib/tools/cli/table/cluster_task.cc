@@ -11,7 +11,10 @@ CliCommand handoff_entry() {
           .forms = {"[NODE]"},
           .about = R"(Makes another node the primary in place of this one. Writes pause until it has everything, and
 connections stay open. If a transaction does not end within 5 seconds, this node stays the primary. With -url, NODE
-is required.)",
+is required.
+
+If the application runs on the primary alone, the command waits until it answers on the other node. If it exits there,
+or does not answer within application.start-timeout, this node takes the role back, and the command fails.)",
           .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
                     {"-if-primary", "do nothing, and exit with 0, if the node is not the primary"},
                     kConfigFlag,
@@ -19,6 +22,24 @@ is required.)",
                     kUrlFlag,
                     kJsonFlag},
           .run = handoff_command};
+}
+
+CliCommand app_entry() {
+  return {.name = "app",
+          .summary = "stop, start or restart the application",
+          .forms = {"COMMAND"},
+          .about = R"(Controls an application that runs on the primary alone. Run it on the primary, which keeps its
+role and goes on taking the writes of other programs. Requests wait for up to proxy.target-timeout meanwhile.)",
+          .terms = {{"stop", "end it; it stays stopped after a failover, too"},
+                    {"start", "start it, and wait until it answers"},
+                    {"restart", "both, as for new settings"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .notes = R"(The application answers when it passes application.health-url. Without that key, GET / must
+not give 500 or 502 to 504. Without a proxy, too, it must run for two seconds.)",
+          .run = app_command};
 }
 
 CliCommand promote_entry() {
@@ -109,7 +130,7 @@ holds on every node. A user who can read the secret needs no running node for a 
 
 CliTask cluster_task() {
   return {.title = "Run a cluster",
-          .commands = {handoff_entry(), promote_entry(), cluster_entry(), secret_entry(), token_entry()},
+          .commands = {handoff_entry(), promote_entry(), cluster_entry(), app_entry(), secret_entry(), token_entry()},
           .main_count = 3};
 }
 

@@ -8,35 +8,41 @@ namespace litefs {
 namespace {
 
 CliCommand init_entry() {
-  return {.name = "init",
-          .summary = "write the configuration of one node or a cluster",
-          .forms = {"[HOST HOST HOST...] [-- COMMAND [ARG...]]"},
-          .about = R"(Writes litefs.yml and a new secret, litefs.secret, and says how to start. If one of the files
+  return {
+      .name = "init",
+      .summary = "write the configuration of one node or a cluster",
+      .forms = {"[HOST HOST [HOST...]] [-- COMMAND [ARG...]]"},
+      .about = R"(Writes litefs.yml and a new secret, litefs.secret, and says how to start. If one of the files
 exists, it writes nothing.
 
-Without hosts the files are for one node, which keeps its data beside them. With 3 to 9 hosts, each host gets a
+Without hosts the files are for one node, which keeps its data beside them. With 2 to 9 hosts, each host gets a
 directory, whose files you copy to /etc on that machine. These nodes keep their data in /var/lib/litefs, and elect
-their primary.)",
-          .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202, and perhaps @REGION"},
-                    {"-dir DIR", "write there, in place of the working directory"},
-                    {"-serve", "only for 'litefs serve': leave fuse.dir out"},
-                    {"-mount", "say how to start with 'litefs mount'"},
-                    {"COMMAND ...", "an application that is to run on the primary, behind the proxy"},
-                    {"-everywhere", "run it on every node, and forward writes; regions and -mount imply that"},
-                    {"-home REGION", "where the primary should be; without it, in the first host's region"},
-                    {"-join", "write a read replica of these hosts, with the credential in LITEFS_SECRET"},
-                    {"-region REGION", "with -join: where it is; without it, in FLY_REGION"},
-                    {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
-                    {"-target ADDRESS", "with COMMAND: where it listens (localhost:3000)"},
-                    kAppDirFlag,
-                    kFilesFlag,
-                    kExcludeFlag,
-                    {"-user USER", "who runs the unit, also as USER:GROUP; without it, the owner of the databases"},
-                    {"-first-data NODE",
-                     "the node whose databases the cluster begins with; without it, those of every node"},
-                    {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH"},
-                    kJsonFlag},
-          .notes = R"(For a trial of a cluster on this machine:
+their primary. Two hosts need -backup, as they elect by the bucket, and each write waits for it.)",
+      .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202, and perhaps @REGION"},
+                {"-dir DIR", "write there, in place of the working directory"},
+                {"-name NAME", "for a further application on these machines: litefs-NAME.yml, and ports of its own"},
+                {"-serve", "only for 'litefs serve': leave fuse.dir out"},
+                {"-mount", "say how to start with 'litefs mount'"},
+                {"COMMAND ...", "an application that is to run on the primary, behind the proxy"},
+                {"-everywhere", "run it on every node, and forward writes; regions and -mount imply that"},
+                {"-home REGION", "where the primary should be; without it, in the first host's region"},
+                {"-join", "write a read replica of these hosts, with the credential in LITEFS_SECRET"},
+                {"-region REGION", "with -join: where it is; without it, in FLY_REGION"},
+                {"-listen ADDRESS", "with COMMAND: where clients connect (:8080)"},
+                {"-target ADDRESS", "with COMMAND: where it listens, also as unix:/PATH (localhost:3000)"},
+                {"-health PATH", "with COMMAND: a page of it that shows that it works"},
+                {"-balancer ADDRESS", "with COMMAND: a load balancer's address or network; may be repeated"},
+                kAppDirFlag,
+                kFilesFlag,
+                kExcludeFlag,
+                {"-user USER", "who runs the unit, also as USER:GROUP; without it, the owner of the databases"},
+                {"-first-data NODE",
+                 "the node whose databases the cluster begins with; without it, those of every node"},
+                {"-backup URL", "back up there: s3://BUCKET/PREFIX, gs://..., abs://... or file:///PATH"},
+                {"-credentials", "with -backup: copy the store's keys, region and endpoint from the environment"},
+                {"-encrypt", "with -backup: make a key that encrypts it"},
+                kJsonFlag},
+      .notes = R"(For a trial of a cluster on this machine:
 
   litefs init localhost localhost localhost
 
@@ -58,14 +64,14 @@ A cluster gets a durable quorum, so that no failover or power cut loses a confir
 responses wait for that, and without -mount each machine gets the unit litefs-app.service. Without COMMAND the
 commits wait, and 'litefs serve' refuses writers that 'litefs run' has not started.
 
-With -backup, an empty node restores itself, and a single node gets the durability backup. Add backup.key-file to
-encrypt it.
+With -backup, an empty node restores itself, and a single node gets the durability backup. -credentials reads
+AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, or Azure's variables.
 
 With -app-dir or -files, init shows what it finds there. If this machine has data and is one of the hosts, the
 cluster begins with that data.
 
 With -json it prints nodes, each with config and secret_file, and perhaps replica, with command and secret_file.)",
-          .run = init_command};
+      .run = init_command};
 }
 
 CliCommand serve_entry() {

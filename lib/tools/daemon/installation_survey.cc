@@ -1,0 +1,207 @@
+#include "tools/daemon/installation_survey.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <fstream>
+#include <sstream>
+#include <utility>
+
+#include "config/values.h"
+#include "files/copier.h"
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+namespace {
+
+namespace fs = std::filesystem;
+
+// `list` has a blank before and after each word.
+bool is_among(const std::string& word, std::string_view list) {
+  return !word.empty() && list.find(" " + word + " ") != std::string_view::npos;
+}
+
+bool is_interpreter(const fs::path& program) {
+  const std::string name = program.filename();
+  return is_among(name.substr(0, name.find_first_of("0123456789-")), " python node ruby php java perl deno bun lua ");
+}
+
+bool is_launcher(const fs::path& program) { return is_among(program.filename(), " sh bash dash ash env "); }
+
+bool is_source_file(const fs::path& path) {
+  return is_among(path.extension(), " .py .js .mjs .cjs .ts .rb .ru .php .jar .pl .pm .lua ") ||
+         is_among(path.filename(), " package-lock.json yarn.lock Gemfile.lock composer.lock requirements.txt ");
+}
+
+// A list of versions beside them stands for the installed libraries.
+bool has_no_sources(const fs::path& directory) {
+  std::error_code unknown;
+  return is_among(directory.filename(), " node_modules vendor tmp temp log logs cache ") ||
+         fs::exists(directory / "pyvenv.cfg", unknown);
+}
+
+// The running application makes such files, so a standby lacks them.
+bool is_made_at_run_time(const std::string& path) {
+  return is_named_as_log(path) || is_among(fs::path(path).extension(), " .pid .lock .out ") ||
+         is_inside(path, "/run") || is_inside(path, "/var/run") || is_inside(path, "/proc");
+}
+
+bool is_regular(const std::string& path) {
+  std::error_code unknown;
+  return fs::is_regular_file(path, unknown);
+}
+
+// As execvp() finds it. Empty: there is none.
+std::string find_program(const std::string& word) {
+  if (word.find('/') != std::string::npos) return is_regular(word) ? absolute_path(word) : "";
+  const char* const path = secure_getenv("PATH");
+  std::istringstream directories(path ? path : "/bin:/usr/bin");
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    const std::string candidate = fs::path(directory) / word;
+    if (is_regular(candidate) && access(candidate.c_str(), X_OK) == 0) return absolute_path(candidate);
+  }
+  return "";
+}
+
+// With the words of a shell's script in place of that script.
+std::vector<std::string> words_of_command(std::vector<std::string> argv) {
+  if (argv.size() < 3 || !is_launcher(argv[0]) || argv[1] != "-c") return argv;
+  const Result<std::vector<std::string>> script = split_words(argv[2]);
+  argv.resize(2);
+  if (script.ok()) argv.insert(argv.end(), script.value().begin(), script.value().end());
+  return argv;
+}
+
+// Only a service manager sets the same ones at each start.
+std::vector<std::string> variables_of_unit() {
+  std::vector<std::string> names;
+  if (!secure_getenv("INVOCATION_ID")) return names;
+  for (char** entry = environ; *entry; ++entry) {
+    const std::string name(*entry, std::string_view(*entry).find('='));
+    const bool is_of_machine = name.starts_with("LC_") || name.starts_with("SYSTEMD_") || name.starts_with("MEMORY_") ||
+                               is_among(name, " LANG LANGUAGE USER LOGNAME SHELL JOURNAL_STREAM ");
+    if (!is_of_machine) names.push_back(name);
+  }
+  if (names.size() > Installation::kVariablesMax) names.clear();
+  return names;
+}
+
+uint64_t machine_and_network() {
+  std::string boot;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
+  struct stat network = {};
+  stat("/proc/self/ns/net", &network);
+  return XXH64(boot.data(), boot.size(), network.st_ino);
+}
+
+}  // namespace
+
+Installation InstallationSurvey::take() {
+  found_ = {.machine = machine_and_network(), .variables = variables_of_unit()};
+  former_digests_ = std::exchange(digests_, {});
+  has_script_ = false;
+  size_t number = 0;
+  for (const ExecCommand& command : options_.exec) {
+    if (command.if_primary) look_at_command("command " + std::to_string(++number), words_of_command(command.argv));
+  }
+  std::error_code unknown;
+  const std::string here = fs::current_path(unknown);
+  if (!options_.application.compared && has_script_ && !is_among(here, " / /root ") && !is_replicated(here))
+    add_part("sources", "the source files in " + here, digest_of_directory(here, true));
+  for (const std::string& path : options_.application.compared.value_or(std::vector<std::string>())) {
+    const std::string role = "path " + std::to_string(++number);
+    if (is_regular(path)) add_part(role, path, digest_of_file(path));
+    if (fs::is_directory(path, unknown)) add_part(role, path, digest_of_directory(path, false));
+  }
+  return std::move(found_);
+}
+
+void InstallationSurvey::look_at_command(const std::string& role, const std::vector<std::string>& argv) {
+  bool is_program = true;
+  for (size_t i = 0; i < argv.size(); ++i) {
+    const std::string& word = argv[i];
+    const std::string program = is_program ? find_program(word) : "";
+    if (i == 0 && program.empty()) note_obstacle("it lacks the program " + word);
+    if (!program.empty()) look_at_program(program);
+    const std::string path = program.empty() ? absolute_path(word.substr(word.find('=') + 1)) : program;
+    const bool is_compared = !options_.application.compared && !is_launcher(path) && !is_replicated(path);
+    if (is_compared && is_regular(path) && !is_made_at_run_time(path))
+      add_part(role + ", word " + std::to_string(i), path, digest_of_file(path));
+    const bool is_prefix = is_program && (is_launcher(word) || word.find('=') != std::string::npos);
+    is_program = is_prefix || (is_program && word == "-c") || is_among(word, " exec && ; ") || word.ends_with(';');
+  }
+}
+
+void InstallationSurvey::look_at_program(const std::string& path) {
+  if (access(path.c_str(), X_OK) != 0) return note_obstacle("its user may not run " + path);
+  has_script_ = has_script_ || is_interpreter(path);
+  std::string start(256, '\0');
+  std::ifstream(path).read(start.data(), std::ssize(start));
+  if (!start.starts_with("#!")) return;
+  has_script_ = true;
+  std::istringstream line(start.substr(2, start.find('\n') - 2));
+  for (std::string word; line >> word;) {
+    if (word.starts_with('-') || word.find('=') != std::string::npos) continue;
+    if (find_program(word).empty()) note_obstacle("it lacks " + word + ", which is to run " + path);
+    if (!word.ends_with("/env")) break;
+  }
+}
+
+void InstallationSurvey::add_part(const std::string& role, const std::string& name, uint64_t digest) {
+  if (found_.parts.size() < Installation::kPartsMax) found_.parts.push_back({role, name, digest});
+}
+
+void InstallationSurvey::note_obstacle(const std::string& text) {
+  if (found_.obstacle.empty()) found_.obstacle = text;
+}
+
+bool InstallationSurvey::is_replicated(const std::string& path) const {
+  const auto has_it = [&](const std::string& directory) { return !directory.empty() && is_inside(path, directory); };
+  return has_it(options_.data_dir) || has_it(options_.fuse_dir) ||
+         std::ranges::any_of(options_.program.files.directories, has_it, &FilesOptions::Directory::path);
+}
+
+uint64_t InstallationSurvey::digest_of_file(const std::string& path) {
+  struct stat file = {};
+  if (stat(path.c_str(), &file) != 0) return 0;
+  Digest now{{static_cast<int64_t>(file.st_ino), file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec}};
+  if (const auto former = former_digests_.find(path);
+      former != former_digests_.end() && former->second.stamp == now.stamp)
+    return (digests_[path] = former->second).value;
+  // A database differs while it is written, and to close it would take this process's locks from it.
+  const std::string& databases = options_.program.serve.dir;
+  const bool is_code = is_source_file(path) || access(path.c_str(), X_OK) == 0;
+  if (!databases.empty() && is_inside(path, databases) && !is_code) return 0;
+  std::ifstream in(path, std::ios::binary);
+  std::string piece(size_t{64} << 10, '\0');
+  for (now.value = in ? 1 : 0; in.read(piece.data(), std::ssize(piece)).gcount() > 0;)
+    now.value = XXH64(piece.data(), static_cast<size_t>(in.gcount()), now.value);
+  return (digests_[path] = now).value;
+}
+
+// A sum, as the order of the entries differs between machines.
+uint64_t InstallationSurvey::digest_of_directory(const fs::path& top, bool has_only_sources) {
+  uint64_t sum = 1;
+  size_t entries = 0;
+  std::error_code error, unknown;
+  fs::recursive_directory_iterator at(top, fs::directory_options::skip_permission_denied, error);
+  for (; !error && at != fs::recursive_directory_iterator(); at.increment(error)) {
+    if (++entries > kEntriesMax) return 0;
+    const fs::path& path = at->path();
+    const bool is_directory = at->is_directory(unknown);
+    if (path.filename().string().starts_with('.') || path.filename() == "__pycache__" ||
+        is_replicated(absolute_path(path)) || (is_directory && has_only_sources && has_no_sources(path))) {
+      at.disable_recursion_pending();
+    } else if (!is_directory && (has_only_sources ? is_source_file(path) : !is_named_as_log(path)) &&
+               is_regular(path)) {
+      const std::string name = path.lexically_relative(top);
+      sum += XXH64(name.data(), name.size(), digest_of_file(absolute_path(path)));
+    }
+  }
+  return error ? 0 : sum;
+}
+
+}  // namespace litefs

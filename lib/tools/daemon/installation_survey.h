@@ -1,0 +1,51 @@
+// Looks at what this machine has of an application that runs on the primary alone, without starting it.
+//
+// Unless application.compare names other paths, these are compared between the nodes: the programs of its commands, the
+// files that their arguments name, and for a script the source files in the working directory. Replicated files are
+// not.
+//
+// Thread rule: one thread that may wait for the disk.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "config/options.h"
+#include "node/status/standby_status.h"
+
+namespace litefs {
+
+class InstallationSurvey {
+ public:
+  explicit InstallationSurvey(const Options& options) : options_(options) {}
+
+  // Reads only the files that have changed since the last call.
+  Installation take();
+
+ private:
+  // A directory with more entries is not compared.
+  static constexpr size_t kEntriesMax = 20'000;
+
+  struct Digest {
+    std::vector<int64_t> stamp;
+    uint64_t value = 0;
+  };
+
+  void look_at_command(const std::string& role, const std::vector<std::string>& argv);
+  void look_at_program(const std::string& path);
+  void add_part(const std::string& role, const std::string& name, uint64_t digest);
+  void note_obstacle(const std::string& text);
+  bool is_replicated(const std::string& path) const;
+  uint64_t digest_of_file(const std::string& path);
+  uint64_t digest_of_directory(const std::filesystem::path& top, bool has_only_sources);
+
+  const Options& options_;
+  Installation found_;
+  bool has_script_ = false;
+  std::map<std::string, Digest> digests_, former_digests_;
+};
+
+}  // namespace litefs

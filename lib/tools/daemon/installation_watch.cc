@@ -1,0 +1,54 @@
+#include "tools/daemon/installation_watch.h"
+
+#include <chrono>
+#include <utility>
+
+#include "node/incidents/incident_watch.h"
+#include "operations/client/blocking_http.h"
+#include "operations/client/node_client.h"
+#include "tools/daemon/installation_survey.h"
+
+namespace litefs {
+namespace {
+
+constexpr std::chrono::seconds kSurveyEvery{3};
+
+}  // namespace
+
+bool InstallationWatch::is_needed(const Options& options) {
+  return options.takes_peers && !options.exec.empty() && options.exec.back().if_primary;
+}
+
+InstallationWatch::InstallationWatch(Node& node)
+    : node_(node), thread_(node.environment().runtime.start_thread("installation", [this] { run(); })) {}
+
+InstallationWatch::~InstallationWatch() {
+  MutexLock lock(mutex_);
+  is_stopping_ = true;
+  stopped_.notify_all();
+}
+
+void InstallationWatch::run() {
+  const Options& options = node_.options();
+  Runtime& runtime = node_.environment().runtime;
+  InstallationSurvey survey(options);
+  for (;;) {
+    Installation found = survey.take();
+    const auto stands_by = [this] { return node_.role() == NodeRole::kReplica && !node_.application().is_suspended; };
+    found.is_target_taken =
+        options.proxy.standby && stands_by() && try_connecting(options.proxy.target).ok() && stands_by();
+    node_.incidents().set_installation(std::move(found));
+    const Runtime::TimePoint until = runtime.now() + kSurveyEvery;
+    MutexLock lock(mutex_);
+    while (!is_stopping_ && runtime.wait_until(stopped_, mutex_, until)) continue;
+    if (is_stopping_) return;
+  }
+}
+
+Status try_connecting(const HostPort& address) {
+  BlockingHttp http({.silence_max = std::chrono::seconds(2)});
+  return address.is_unix() ? http.connect_local(address.host.substr(kUnixScheme.size()))
+                           : http.connect(reachable_here(address));
+}
+
+}  // namespace litefs

@@ -1,0 +1,36 @@
+// Tells the node every few seconds what this machine has of its application (installation_survey.h).
+//
+// Thread rule: one thread. The looks have a thread of their own.
+#pragma once
+
+#include <memory>
+
+#include "node/node.h"
+
+namespace litefs {
+
+class InstallationWatch {
+ public:
+  // Whether the node starts an application when it becomes the primary, in place of another node.
+  static bool is_needed(const Options& options);
+
+  // The node outlives the watch.
+  explicit InstallationWatch(Node& node);
+  ~InstallationWatch();
+  InstallationWatch(const InstallationWatch&) = delete;
+  InstallationWatch& operator=(const InstallationWatch&) = delete;
+
+ private:
+  void run();
+
+  Node& node_;
+  Mutex mutex_;  // a leaf
+  CondVar stopped_;
+  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::unique_ptr<Thread> thread_;  // joined first
+};
+
+// Connects to an application's address, and sends nothing.
+Status try_connecting(const HostPort& address);
+
+}  // namespace litefs

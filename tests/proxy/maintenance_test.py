@@ -1,0 +1,140 @@
+"""An operator stops and deploys an application on the primary, and asks whether a failover would work."""
+
+import shlex
+import signal
+import socket
+
+from support.case import main
+from support.cluster import make_primary, patient, primary_of, start_all
+from support.node import until
+from support.proxied import ask, later, listens
+from watched import Watched
+
+
+class Commands(Watched):
+    def test_a_stopped_application_stays_so_after_a_failover_and_requests_wait_for_its_start(self):
+        primary, *others = self.standbys(3)
+        self.assertIn(f"run this on '{primary.name}'", others[0].litefs("app", "stop").stderr)
+        self.succeeds(primary, "app", "stop")
+        self.assertFalse(listens(primary.app_port))
+        self.assertIn("an operator has stopped the application", primary.litefs("status").stdout)
+        primary.sql("app.db", "INSERT INTO t VALUES(1)")
+        self.succeeds(primary, "sync")
+        primary.kill()
+        successor = primary_of(others)
+        request = later(ask, successor, "/2", "POST")
+        successor.until_logged("waits for the application")
+        self.assertEqual(successor.logged("exec started"), 0)
+        self.succeeds(successor, "app", "start")
+        self.assertEqual(request.result().text.partition(" ")[2], "[1, 2]")
+
+    def test_a_restart_succeeds_only_if_the_application_answers_again(self):
+        node, = self.standbys(1, lease="static")
+        before = self.pid(node)
+        self.assertEqual(node.request("/app?action=restart", "POST").status, 200)
+        self.assertTrue(listens(node.app_port))
+        self.assertNotEqual(self.pid(node), before)
+        (node.directory / "broken").touch()
+        failed = node.litefs("app", "restart")
+        self.assertRegex(f"{failed.returncode} {failed.stderr}", "1 .*exited with code 1")
+        self.assertEqual(node.litefs("app", "pause").returncode, 2)
+
+    def test_a_request_gets_503_if_the_stop_lasts(self):
+        node, = self.standbys(1)
+        node.stop()
+        node.configure(proxy={"target-timeout": "10ms"}).start()
+        self.succeeds(node, "app", "stop")
+        self.assertEqual(ask(node, "/").status, 503)
+
+    def test_a_node_without_such_an_application_refuses(self):
+        self.assertIn("this node has none", self.node().start().litefs("app", "stop").stderr)
+
+
+class Handoff(Watched):
+    def assert_taken_back(self, primary, standby, flaw, said):
+        (standby.directory / flaw).touch()
+        failed = primary.litefs("handoff", standby.name)
+        self.assertRegex(f"{failed.returncode} {failed.stderr}", f"1 .*{said}.*This node is the primary again\n")
+        self.assertEqual(ask(standby, "/1", "POST").node, primary.name)
+        (standby.directory / flaw).unlink()
+
+    def assert_hands_off(self, primary, standby):
+        self.succeeds(primary, "handoff", standby.name)
+        self.assertTrue(listens(standby.app_port))
+
+    def test_it_is_taken_back_if_the_application_exits_or_answers_with_errors(self):
+        primary, standby, _ = self.standbys(3, **{"health-timeout": "1s"})
+        self.assert_taken_back(primary, standby, "broken", "exited with code 1, after the line 'a library is missing'")
+        self.assert_taken_back(primary, standby, "down", "GET / gives status 500")
+        self.assert_hands_off(primary, standby)
+
+    def test_a_front_page_that_fails_on_both_nodes_is_no_reason(self):
+        primary, standby = self.standbys(2, lease="static")
+        for node in primary, standby:
+            (node.directory / "down").touch()
+        self.assert_hands_off(primary, standby)
+
+    def test_a_health_url_decides_and_a_stopped_application_is_not_waited_for(self):
+        primary, standby, _ = self.standbys(3, health={"health-timeout": "1h"})
+        self.assert_hands_off(primary, standby)
+        self.assertTrue(until(lambda: standby.logged("it was asked")))
+        self.succeeds(standby, "app", "stop")
+        self.succeeds(standby, "handoff", primary.name)
+        self.assertIn("an operator has stopped", until(lambda: primary.litefs("status").stdout))
+
+
+class Requests(Watched):
+    def test_a_read_that_ends_the_application_runs_once(self):
+        primary, standby, _ = self.standbys(3)
+        self.assertEqual(ask(standby, "/crash").status, 502)
+        self.pid(primary)
+        self.assertEqual((primary.logged("it crashes"), standby.logged("it crashes")), (1, 0))
+
+    def test_a_write_to_a_silent_primary_fails_when_its_successor_leads(self):
+        primary, *others = nodes = self.proxied(3, lease="raft", start=False)  # the proxy's timeouts are an hour
+        start_all(patient(nodes, "6s"))
+        make_primary(primary)
+        until(lambda: ask(others[0], "/cached", "POST").node == primary.name)
+        request = later(ask, others[0], "/hang", "POST")
+        until(lambda: "/hang" in ask(primary, "/counts").text)
+        primary.freeze()
+        self.assertEqual(request.result().status, 502)
+        primary.process.send_signal(signal.SIGCONT)
+
+
+class Standbys(Watched):
+    def until_status_has(self, node, text):
+        until(lambda: text in node.litefs("status").stdout)
+
+    def test_the_status_names_what_a_standby_lacks(self):
+        nodes = self.proxied(2, app=None, start=False)
+        for node in nodes:
+            node.home = node.directory / "home"
+            node.home.mkdir()
+            node.prefix = ["env", "-C", node.home, "INVOCATION_ID=1", "TOKEN=secret"]
+            for name, text in {"run": "#!/bin/sh\nexec sleep infinity\n", "app.ini": "", "code.py": "1"}.items():
+                (node.home / name).write_text(text)
+            (node.home / "run").chmod(0o755)
+            words = ["sh", "-c", f"exec ./run --config={node.home}/app.ini --log app.log"]
+            node.configure(exec=[{"cmd": shlex.join(words), "if-primary": True}]).start(wait=False)
+            self.addCleanup(node.end, signal.SIGTERM)
+        primary, standby = nodes
+        (primary.home / "app.log").write_text("only the primary has a log")
+        self.until_status_has(primary, f"standby {standby.name}: has what the application needs to start")
+        (standby.home / "app.ini").unlink()
+        (standby.home / "code.py").write_text("2")
+        self.until_status_has(primary, f"a failover to {standby.name} may not work: it lacks {primary.home}/app.ini; "
+                                       f"it has another version of the source files in {standby.home}\n")
+        self.assertNotIn("secret", primary.litefs("status", "-json").stdout.replace("secret_", ""))
+        (standby.home / "run").write_text("#!/no/ruby\n")
+        self.until_status_has(standby, "it lacks /no/ruby, which is to run")
+        (standby.home / "run").chmod(0o644)
+        self.until_status_has(standby, "its user may not run")
+
+    def test_a_standby_whose_guard_is_missing_is_a_problem(self):
+        primary, standby = self.proxied(2, {"standby": True}, app=None)
+        with socket.create_server(("127.0.0.1", primary.app_port)):
+            self.until_status_has(primary, f"a failover to {standby.name} may not work: nothing waits there")
+
+
+main()
