@@ -8,6 +8,7 @@ foreach name, suite : {'Ntfy': ['slow'], 'Gitea': ['slow', 'full'], 'Trac': ['sl
                        'ForgottenUploads': ['slow', 'full']}
   test('whole ' + name.to_lower(), python, args: [files('whole_test.py'), name], suite: suite, kwargs: web_settings)
 endforeach
+test('one address', python, args: files('address_test.py'), suite: 'slow', kwargs: web_settings)
 foreach name, suite : {'Django': ['slow'], 'SQLAlchemy': ['slow'], 'PHP': ['slow'], 'Rails': ['slow', 'full'],
                        'Drizzle': ['slow', 'full'], 'Go': ['slow', 'full']}
   test('recipe ' + name.to_lower(), python, args: [files('frameworks_test.py'), name], suite: suite,
