@@ -3,8 +3,10 @@
 import contextlib
 import os
 import shutil
+import signal
 import sqlite3
 import subprocess
+from pathlib import Path
 
 from support.case import FULL, ServeCase, main_without_root
 from support.cluster import make_primary, start_all
@@ -137,6 +139,27 @@ class Names(ServeCase):
         replica.until_rows([7])
         primary.sql("app.db", WAL, insert(8))
         replica.until_rows([7, 8])
+
+    def test_a_commit_neither_waits_for_the_sync_of_the_switch_to_wal_mode_nor_needs_it(self):
+        primary, replica = self.cluster(2, start=False)
+        path = primary.mount / "app.db"
+        primary.prefix = ["strace", "-D", "-f", "--seccomp-bpf", "-o", os.devnull, "--trace=/^f(data)?sync",
+                          "--inject=/^f(data)?sync:delay_enter=3600s", f"--trace-path={path}"]
+        start_all([primary, replica])
+        new = self.plain_file(CREATE)
+        before = new.read_bytes()
+        new.rename(path)
+        until(lambda: path.read_bytes()[WRITE_VERSION_AT] == 2)
+        primary.sql("app.db", insert(1))
+        tracer = int(Path(f"/proc/{primary.process.pid}/status").read_text().split("TracerPid:")[1].split()[0])
+        primary.process.kill()
+        os.kill(tracer, signal.SIGKILL)
+        primary.end()
+        with open(path, "r+b") as file:  # as after a power cut
+            file.write(before)
+        primary.prefix = []
+        primary.start()
+        replica.until_rows([1])
 
     def test_a_file_that_is_copied_over_a_quiet_database_replaces_it(self):
         primary, replica = self.pair()

@@ -201,7 +201,9 @@ Status OverwrittenFile::put_in_wal_mode(bool is_patient) {
   if (!header || (is_patient && quiet_ms < WalSwitch::kSettledAfterMs)) {
     return Error(ErrorCode::kBusy, "its file is being overwritten, and connections wait until it is a whole database");
   }
-  return header->is_wal() ? Status() : write_wal_mode(*file_, *header);
+  if (header->is_wal()) return {};
+  TRY(write_wal_mode(*file_, *header));
+  return file_->sync();
 }
 
 }  // namespace litefs

@@ -37,6 +37,7 @@ Status WalSwitch::run() {
     TRY(lock_out_all());
     TRY(roll_back_journal());
   }
+  bool has_switched = false;
   if (!TRY(read_header()).is_wal()) {
     if (!settings_.may_switch) {
       return Error(ErrorCode::kUnsupported,
@@ -45,10 +46,13 @@ Status WalSwitch::run() {
     TRY(lock_out_all());
     if (settings_.was_lent && TRY(file_->is_locked(kJournalChoiceByte, 1))) return locked_by_connection();
     TRY(roll_back_journal());
-    TRY(write_wal_header());
+    const DatabaseHeader header = TRY(read_header());
+    has_switched = !header.is_wal();
+    if (has_switched) TRY(write_wal_mode(*file_, header));
   }
   TRY(file_->try_lock(kSharedFirst, kSharedSize, LockKind::kShared));
   TRY(file_->try_lock(kPendingByte, 2, LockKind::kNone));
+  if (has_switched) TRY(finish_switch());
   return file_->try_lock(kBriefLockByte, 1, LockKind::kNone);
 }
 
@@ -114,10 +118,10 @@ Status WalSwitch::roll_back_journal() {
   return env_.files.remove_if_there(paths_.journal());
 }
 
-Status WalSwitch::write_wal_header() {
-  const DatabaseHeader header = TRY(read_header());
-  if (header.is_wal()) return {};
-  TRY(write_wal_mode(*file_, header));
+// Connections are let in before the sync, as one without a busy timeout would fail for as long as that takes. Their
+// commits outlast a power cut that undoes the header: SQLite reads a WAL that exists, whatever the header says.
+Status WalSwitch::finish_switch() {
+  TRY(file_->sync());
   env_.log.info("database switched to WAL mode")
       .kv("database", paths_.name())
       .kv("note",
@@ -132,8 +136,7 @@ Status write_wal_mode(File& file, const DatabaseHeader& header) {
   TRY(file.read_exactly(0, page));
   mask_local_bytes(page);
   set_local_bytes(page, true, header.change_counter + 1, header.effective_size(TRY(file.info()).size_bytes));
-  TRY(file.write_at(0, ByteView(page).first(kDatabaseHeaderBytes)));
-  return file.sync();
+  return file.write_at(0, ByteView(page).first(kDatabaseHeaderBytes));
 }
 
 }  // namespace litefs

@@ -38,7 +38,7 @@ class WalSwitch {
   Result<DatabaseHeader> read_header();
   Status lock_out_all();
   Status roll_back_journal() REQUIRES(capture_mutex);
-  Status write_wal_header();
+  Status finish_switch();
 
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
@@ -47,7 +47,7 @@ class WalSwitch {
   std::unique_ptr<File> file_;  // its locks end with it
 };
 
-// Puts WAL mode into the header of a whole database, which no connection can write meanwhile.
+// Puts WAL mode into the header of a whole database, which no connection can write meanwhile. Does not sync.
 Status write_wal_mode(File& file, const DatabaseHeader& header);
 
 }  // namespace litefs
