@@ -253,5 +253,13 @@ class Stores(LeaseCase):
         self.assertEqual(node.end(signal.SIGTERM), 1)
         self.assertNotIn("successor", self.minio.get(f"{self.prefix}/lease").decode())
 
+    def test_a_stop_with_nothing_to_upload_gives_up_early_on_a_failing_store(self):
+        node = self.member().configure(backup={"stop-timeout": "4s"}).start()
+        node.write("app.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        self.relay.answer(503, "GET", key="/format", times=None)
+        self.assertEqual(node.end(signal.SIGTERM), 1)
+        self.assertTrue(node.logged("has not confirmed that it has the backup after 1000 ms"))
+
 
 main()

@@ -36,6 +36,8 @@ constexpr std::chrono::milliseconds kSyncLookEvery{100};
 constexpr std::chrono::seconds kAuditWaitMin{2};
 constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
 constexpr int kLastUploadsMax = 5;
+// A stop that has nothing to upload waits for the audit of a failing store for one part in this many of its time.
+constexpr int64_t kStopAuditParts = 4;
 // With the lease in the bucket, each deploy begins with a restore.
 constexpr uint64_t kBucketPacksMax = 128;
 // How long a stop waits for snapshots and maintenance, unless the maintenance is overdue. A replica waits as long
@@ -163,7 +165,11 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       return wants_run_ && !is_finished_ ? Status() : Error(ErrorCode::kReadOnly, "this node is not the primary");
     };
     const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
+    const uint64_t before_bytes = counters_.uploaded_bytes;
     const Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+    const bool is_futile =
+        !stored.ok() && stored.error().code() == ErrorCode::kTimedOut && counters_.uploaded_bytes == before_bytes;
+    if (is_futile && node_.load()->is_stopping()) ending_.futile_ms += wait.timeout_ms;
     if (ending_.is_abandoned) return {};  // the lease is not to wait for what cannot be read any more
     TRY(stored);
     // A directory that was moved away is made again by the next pack, and that pack alone restores
@@ -479,9 +485,18 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   // Uploads the commits, or waits for the node that has taken the backup over to do so.
   Status leave_in_backup(Node& node, const BackupProgress::Positions& positions, Epoch epoch,
                          Runtime::TimePoint until) {
-    Status stored = wait_restorable(positions, {.timeout_ms = setup_.options.stop_timeout_ms}, until, [this] {
-      return successor() ? Status(Error(ErrorCode::kCancelled, "another node has taken over")) : Status();
-    });
+    const int64_t max_ms = setup_.options.stop_timeout_ms, audit_max_ms = max_ms / kStopAuditParts;
+    const auto has_all = [&] {
+      BackupProgress::Positions lacking = positions;
+      progress_.keep_lacking(lacking);
+      return lacking.empty();
+    };
+    const auto may_go_on = [&, had_all = has_all(), audit_until = deadline_after(audit_max_ms)]() -> Status {
+      if (successor()) return Error(ErrorCode::kCancelled, "another node has taken over");
+      const std::string trouble = had_all && env_.runtime.now() >= audit_until ? trouble_.reason() : "";
+      return !trouble.empty() && has_all() ? not_in_time({}, audit_max_ms, trouble) : Status();
+    };
+    Status stored = wait_restorable(positions, {.timeout_ms = max_ms}, until, may_go_on);
     const std::optional<RunInfo> later = successor();
     if (stored.ok() || !later) return stored;
     const bool is_peer = node.options().lease.elects() ? !is_later_generation(later->epoch, epoch)
@@ -559,7 +574,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       wants_run_ = true;
       if (!is_running_) retry_now();
     }
-    const Runtime::TimePoint until = deadline_after(setup_.options.stop_timeout_ms);
+    const Runtime::TimePoint until = deadline_after(setup_.options.stop_timeout_ms - ending_.futile_ms);
     BackupProgress::Positions stored;
     Status drained;
     // Applications that `exec` has not started may still be writing.
@@ -595,7 +610,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   };
   struct Ending {
     std::atomic<bool> is_abandoned{false};
-    std::optional<Final> left;  // nothing: there was no need
+    std::atomic<int64_t> futile_ms{0};  // for so long the stop has already waited for a store that took nothing
+    std::optional<Final> left;          // nothing: there was no need
   };
 
   const Setup setup_;
