@@ -24,6 +24,11 @@ void pass_on(Stream& from, Stream& to, ByteView bytes) {
   if (to.queued_bytes() > Stream::kLowWaterBytes) from.pause_reading();
 }
 
+bool is_out_of_reach(const std::string& data_dir) {
+  const Result<NodeClient::Report> report = NodeClient(data_dir).status(NodeClient::no_databases());
+  return !report.ok() && report.error().code() == ErrorCode::kNotFound;
+}
+
 }  // namespace
 
 struct InterimProxy::Relay {
@@ -49,6 +54,11 @@ Result<std::unique_ptr<InterimProxy>> InterimProxy::start(Runtime& runtime, cons
   std::unique_ptr<InterimProxy> self(new InterimProxy(runtime, options, log));
   self->listener_ =
       TRY(self->loop_->listen(options.proxy.listen.text(), std::bind_front(&InterimProxy::accept, self.get())));
+  if (options.durability.wants_copies() && is_out_of_reach(options.data_dir)) {
+    self->passes_reads_ = true;
+    log.warning("the other node cannot be asked, so until it ends writes wait, and reads can show unconfirmed writes")
+        .kv("to_mend", "let both containers share /dev/shm, or stop the old one first");
+  }
   self->ticker_->start(kInterimIdleMs, kInterimIdleMs);
   self->thread_ = runtime.start_thread("interim proxy", [&loop = *self->loop_] { loop.run(); });
   return self;
@@ -129,10 +139,8 @@ void InterimProxy::take_response(const RelayPointer& relay, ByteView bytes) {
 
 bool InterimProxy::confirm(bool is_read) {
   for (const auto until = runtime_.now() + kInterimHoldMax; !is_stopping_ && runtime_.now() < until;) {
-    NodeClient node(options_.data_dir);
-    const Result<NodeClient::Report> report = node.status(NodeClient::no_databases());
-    const bool is_out_of_reach = !report.ok() && report.error().code() == ErrorCode::kNotFound;
-    if (is_out_of_reach ? is_read : node.fetch("POST", "/sync?timeout=2s").ok()) return true;
+    if (is_read && passes_reads_ && is_out_of_reach(options_.data_dir)) return true;
+    if (NodeClient(options_.data_dir).fetch("POST", "/sync?timeout=2s").ok()) return true;
     runtime_.sleep_for(kInterimAskAgain);
   }
   return false;

@@ -2,7 +2,8 @@
 // container only when the new one answers.
 //
 // It passes bytes on as they are. If responses are to be confirmed, each waits for a sync by the node that has the
-// databases now. While no node can be asked, only responses to GET and HEAD pass, because the health check is one.
+// databases now. If the predecessor cannot be asked from the start, responses to GET and HEAD pass until a node can,
+// because the health check is one.
 //
 // Thread rule: the main thread. It has threads of its own.
 #pragma once
@@ -48,6 +49,7 @@ class InterimProxy {
   std::unique_ptr<Listener> listener_;
   std::unique_ptr<Timer> ticker_;
   std::list<RelayPointer> relays_;
+  bool passes_reads_ = false;  // set before the threads start
   std::atomic<bool> is_stopping_{false};
   WorkerPool syncs_;
   std::unique_ptr<Thread> thread_;
