@@ -6,6 +6,7 @@ import json
 import signal
 import sqlite3
 import subprocess
+import time
 
 from container import QUICK_LEASE, ContainerCase, Writers
 from support.case import main_without_root
@@ -121,6 +122,7 @@ class Overlap(ContainerCase):
         self.assertTrue(old.add(1))
         (old.data / "sockets").write_text("/dev/shm/of-another-container")
         new = self.behind_proxy(old.volume)
+        self.assertTrue(new.logged("reads can show unconfirmed writes"))
         with concurrent.futures.ThreadPoolExecutor() as pool:
             added = pool.submit(new.add, 2)
             until(lambda: new.rows() == [1, 2])
@@ -128,6 +130,18 @@ class Overlap(ContainerCase):
             old.stop()
             self.assertTrue(added.result())
         self.assertEqual(self.stored_rows(), [1, 2])
+
+    def test_a_proxy_holds_reads_while_it_is_between_two_nodes(self):
+        old = self.behind_proxy()
+        new = self.behind_proxy(old.volume)
+        (old.data / "sockets").write_text("/dev/shm/of-a-node-that-is-ending")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            read, added = pool.submit(new.rows), pool.submit(new.add, 1)
+            old.until_rows([1])
+            self.assertFalse(read.done())
+            old.stop()
+            self.assertTrue(added.result())
+            self.assertIn(read.result(), ([], [1]))
 
     def test_the_proxy_answers_beside_its_predecessor_on_one_volume(self):
         old = self.behind_proxy()
@@ -157,8 +171,8 @@ class Quiet(ContainerCase):
         self.quiet()
 
         def has_only_read():
-            last = self.relay.seen()[-4:]
-            return [(each.method, each.key) for each in last] == [("GET", f"{self.prefix}/lease-request")] * 4
+            last = self.relay.seen()[-3:]
+            return [(each.method, each.key) for each in last] == [("GET", f"{self.prefix}/lease-request")] * 3
         until(lambda: self.relay.count("PUT", "lease-request") and has_only_read())
 
     def test_it_hands_off(self):
@@ -167,6 +181,15 @@ class Quiet(ContainerCase):
         self.job(insert(2))
         self.assertTrue(old.add(3))
         self.assertEqual((old.rows(), old.lost()), ([1, 2, 3], []))
+
+    def test_its_successor_does_not_wait_for_one_that_died_long_ago(self):
+        old = self.quiet()
+        self.until_quiet()
+        old.destroy()
+        until(lambda: time.time() - (self.store / "lease").stat().st_ctime > 10)
+        call = (self.store / "lease-request").read_text()
+        self.job(insert(2))
+        self.assertEqual(((self.store / "lease-request").read_text(), self.stored_rows()), (call, [1, 2]))
 
     def test_its_successor_takes_over_from_a_frozen_one(self):
         old = self.quiet()

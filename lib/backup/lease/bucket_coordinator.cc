@@ -7,6 +7,7 @@
 #include "backup/lease/write_rate.h"
 #include "base/stored_format.h"
 #include "changelog/page_codec.h"
+#include "env/birth_time.h"
 #include "env/worker_pool.h"
 #include "json/json.h"
 
@@ -122,6 +123,12 @@ Result<StoredLease> fetch_lease(ObjectStore& store) {
                       .record_age_ms = found.value().age_ms}};
 }
 
+// After a read, so a write in between only makes it less. 0: not known, or the store is no directory.
+int64_t lease_age_in_directory_ms(const ObjectStore& store) {
+  constexpr std::string_view kScheme = "file://";
+  return store.url().starts_with(kScheme) ? local_age_ms(store.url().substr(kScheme.size()) + "/" + kLeaseKey) : 0;
+}
+
 Status store_lease(ObjectStore& store, const StoredLease& before, const CoordinatorChange& change) {
   using Lock = CoordinatorChange::Lock;
   const std::string& lock = change.lock == Lock::kKeep ? before.entries.lock.value : change.lock_value;
@@ -144,13 +151,17 @@ class BucketCoordinator final : public Coordinator {
         options_(backup),
         poll_ms_(lease.bucket.poll_ms),
         timer_(environment.loop.timer([this] { poll(); })),
+        is_new_container_(lease.bucket.may_be_quiet),
         lease_lane_(environment, backup_environment, std::max(lease.coordinator.ttl_ms / 3, kBucketCallMinMs)),
         request_lane_(environment, backup_environment, kBucketCallMinMs) {}
 
   void read(OnRead done) override {
     const auto found = std::make_shared<StoredLease>();
-    const auto fetch = [this, found, options = options_]() -> Status {
-      *found = TRY(fetch_lease(*TRY(lease_lane_.store(options))));
+    const auto fetch = [this, found, is_new = std::exchange(is_new_container_, false), options = options_]() -> Status {
+      const std::shared_ptr<ObjectStore> store = TRY(lease_lane_.store(options));
+      *found = TRY(fetch_lease(*store));
+      // A directory has only this machine's clock, which may be stepped. So nothing but this first read relies on it.
+      if (is_new) found->entries.record_age_ms += lease_age_in_directory_ms(*store);
       return {};
     };
     lease_lane_.run(fetch, [this, found, done](const Status& fetched) {
@@ -319,6 +330,7 @@ class BucketCoordinator final : public Coordinator {
   BackupOptions options_;
   const int64_t poll_ms_;
   const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the coordinator lives
+  bool is_new_container_;               // the node has no peers, and has not read the lease yet
   bool is_probed_ = false;
   StoredLease last_read_;
   std::function<void()> on_hint_;

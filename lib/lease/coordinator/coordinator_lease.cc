@@ -114,7 +114,8 @@ class CoordinatorLease final : public Lease {
   // The loop's timers stand still while the machine is suspended, so the clock is looked at this often.
   static constexpr int64_t kSleepMaxMs = 500;
   // In TTLs: how long a quiet record lasts, how often another node calls, and how long a call keeps the holder awake.
-  static constexpr int64_t kQuietTtls = 20;
+  // Only the first tells a successor that a dead holder's lease is over, and each renewal of the record is a write.
+  static constexpr int64_t kQuietTtls = 3;
   static constexpr int64_t kCallEveryTtls = 2;
   static constexpr int64_t kAwakeTtls = 4;
 
