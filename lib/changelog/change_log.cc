@@ -52,7 +52,7 @@ class SegmentedChangeLog final : public ChangeLog {
       publish_segment(name, std::move(file), last);
     } else {
       Status written = active_->write_at(place.offset_bytes, buffer_);
-      if (!written.ok()) return undo(written.error(), active_->truncate(place.offset_bytes));
+      if (!written.ok()) return undo(written.error(), cut_active(place.offset_bytes));
       publish(last);
     }
     if (buffer_.capacity() > kBufferKeptBytes) buffer_ = Bytes();
@@ -98,7 +98,7 @@ class SegmentedChangeLog final : public ChangeLog {
     bool is_new = large_->place.is_new;
     uint64_t offset_bytes = large_->place.offset_bytes;
     large_.reset();
-    Status undone = is_new ? files_.remove(unfinished_path()) : active_->truncate(offset_bytes);
+    Status undone = is_new ? files_.remove(unfinished_path()) : cut_active(offset_bytes);
     if (!undone.ok()) broken_ = undone.error();
   }
 
@@ -248,6 +248,12 @@ class SegmentedChangeLog final : public ChangeLog {
   Status breaking(Status status) {
     if (!status.ok()) broken_ = status.error();
     return status;
+  }
+
+  // A read-only disk refuses this as it has refused the write, which has then left nothing to undo.
+  Status cut_active(uint64_t size_bytes) {
+    const Status cut = active_->truncate(size_bytes);
+    return cut.ok() || TRY(active_->info()).size_bytes != size_bytes ? cut : Status();
   }
 
   // `error`, after an attempt to undo what it left behind.

@@ -287,6 +287,21 @@ class Refusing(DiskCase):
         nodes[0].data.chmod(0o755)
         self.assert_rejoins(nodes)
 
+    def test_a_replica_whose_writes_were_refused_goes_on_without_a_restart(self):
+        primary, replica = nodes = self.cluster(2, start=False, data=QUICK)
+        Disk(self, replica.data)
+        self.begin(nodes)
+        # Unlike a mode, this attribute also stops writes to files that are open.
+        files = [*(replica.data / "meta").rglob("*"), *replica.mount.glob("app.db*"), replica.data]
+        command("chattr", "+i", *files)
+        primary.write("app.db", insert(2))
+        replica.until_logged("a database cannot take what comes")
+        command("chattr", "-i", *files)
+        replica.until_rows([1, 2])
+        make_primary(replica)
+        replica.write("app.db", insert(3))
+        self.assert_same(nodes)
+
     def test_a_primary_with_io_errors_gives_way(self):
         nodes = self.nodes()
         nodes[0].disk.shut_down()

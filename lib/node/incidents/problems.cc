@@ -27,7 +27,7 @@ std::string and_detail(const std::string& detail) { return detail.empty() ? "" :
 
 std::string disk_remedy(DiskTrouble::Kind kind) {
   if (kind == DiskTrouble::Kind::kFull) return "free or add space on that disk; the node goes on by itself";
-  if (kind != DiskTrouble::Kind::kHung) return "see 'dmesg', repair or remount the file system, and restart the node";
+  if (kind != DiskTrouble::Kind::kHung) return "see 'dmesg', and repair or remount the file system";
   return "look for a frozen file system or a lost volume; a data.disk-timeout above the length tolerates a snapshot";
 }
 
