@@ -5,6 +5,7 @@
 #include <cstdarg>
 #include <cstdlib>
 #include <cstring>
+#include <iterator>
 
 #include "preload/deep_binding.h"
 #include "preload/file_paths.h"
@@ -12,6 +13,7 @@
 #include "preload/loaded_library.h"
 #include "preload/method_hooks.h"
 #include "preload/node_place.h"
+#include "preload/protocol.h"
 #include "preload/system.h"
 #include "preload/written_files.h"
 
@@ -50,6 +52,7 @@ constinit Next<int(int, const char*, int, const char*)> real_renameat("renameat"
 constinit Next<int(int, const char*, int, const char*, unsigned)> real_renameat2("renameat2");
 constinit Next<int(const char*)> real_chroot("chroot");
 constinit Next<void*(const char*, int)> real_dlopen("dlopen");
+constinit Next<int()> real_clearenv("clearenv");
 
 long next_chroot(const char* path) { return real_chroot.get() ? real_chroot.get()(path) : syscall(SYS_chroot, path); }
 
@@ -67,6 +70,26 @@ void hide_from_deno(const char* library) {
   if (name && strcmp(name, "/deno") == 0) unsetenv("LD_PRELOAD");  // NOLINT(concurrency-mt-unsafe): before main()
 }
 
+// php-fpm clears the environment of its workers, whose subprocesses would then write without the library.
+int clear_other_variables() {  // NOLINTBEGIN(concurrency-mt-unsafe): as clearenv() itself
+  auto* const next = real_clearenv.look_up();
+  if (!next) return -1;
+  const char* const library = LoadedLibrary::with(&real_write).path();
+  if (!library || !getenv("LD_PRELOAD")) return next();
+  // The C library may free the values.
+  const char* const names[] = {kDataDirVariable, kDataDirsVariable, kOptionalVariable};
+  PathText values[std::size(names)];
+  for (size_t i = 0; i < std::size(names); ++i) {
+    if (const char* const value = getenv(names[i])) values[i].add(value);
+  }
+  const int cleared = next();
+  setenv("LD_PRELOAD", library, 1);
+  for (size_t i = 0; i < std::size(names); ++i) {
+    if (values[i].size() != 0) setenv(names[i], values[i].text(), 1);
+  }
+  return cleared;
+}  // NOLINTEND(concurrency-mt-unsafe)
+
 // dlsym() must not be called in a signal handler, after fork() or within an allocator, where the hooks may be. So they
 // call the kernel until this has run.
 __attribute__((constructor)) void start_library() {
@@ -81,6 +104,7 @@ __attribute__((constructor)) void start_library() {
   real_renameat2.look_up();
   real_chroot.look_up();
   real_dlopen.look_up();
+  real_clearenv.look_up();
   const char* const path = LoadedLibrary::with(&real_write).path();
   find_own_node(path);
   begin_reporting_writes();
@@ -131,6 +155,7 @@ int litefs_renameat2(int from_directory, const char* from, int to_directory, con
                      unsigned flags) __asm__("renameat2");
 int litefs_chroot(const char* path) __asm__("chroot");
 void* litefs_dlopen(const char* path, int flags) __asm__("dlopen");
+int litefs_clearenv() __asm__("clearenv");
 const char* litefs_sanitizer_options() __asm__("__asan_default_options");
 }
 #pragma GCC visibility pop
@@ -184,6 +209,8 @@ int litefs_renameat2(int from_directory, const char* from, int to_directory, con
 
 // AddressSanitizer ends a program in which another library comes first, lest that have a malloc(). This one has none.
 const char* litefs_sanitizer_options() { return "verify_asan_link_order=0"; }
+
+int litefs_clearenv() { return litefs::clear_other_variables(); }
 
 int litefs_chroot(const char* path) { return litefs::change_root(path, litefs::next_chroot); }
 

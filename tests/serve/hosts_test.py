@@ -163,6 +163,23 @@ class Hosts(ServeCase):
         done = self.primary.litefs("run", "--", self.built(source, "-nostdlib", "-pie", "-fPIE"))
         self.assertIn(-done.returncode, (signal.SIGILL, signal.SIGTRAP), done.stderr)
 
+    def test_a_static_program_is_named_before_it_runs(self):
+        program = self.built("void _start() { __builtin_trap(); }", "-nostdlib", "-static")
+        self.primary.environment["PATH"] = f"{program.parent}:{os.environ['PATH']}"
+        self.assertIn("program is linked statically", self.primary.litefs("run", "--", "program").stderr)
+        self.assertEqual(self.primary.litefs("run", "--", "true").stderr, "")
+        self.primary.stop()
+        self.primary.configure(exec=[{"cmd": str(program)}]).start(wait=False)
+        self.primary.until_logged("durability.at: response")
+        self.primary.kill()
+
+    def test_the_subprocess_of_a_program_that_has_cleared_its_environment(self):
+        """As the workers of php-fpm do."""
+        source = """#include <stdlib.h>
+            #include <unistd.h>
+            int main(int, char** words) { return clearenv() || getenv("PATH") || execv(words[1], words + 1); }"""
+        self.assert_commits_wait(self.host(prefix=[self.built(source)]).does("open", self.database))
+
     def test_a_program_with_the_address_sanitizer(self):
         self.succeeds(self.primary, "run", "--", self.built("int main() { return 0; }", "-fsanitize=address"))
 

@@ -186,6 +186,13 @@ class Daemon {
     if (options.exec.empty() || !is_wanted || has_begun_) return {};
     const PreloadNeed need = is_needed ? PreloadNeed::kRequired : PreloadNeed::kOptional;
     variables_ = TRY(preload_variables_or_warn(options.data_dir, need, log_));
+    constexpr const char* kStaticText = "a command runs without the preloaded library";
+    const bool must_load = options.replica_writes.forwards || !options.durability.is_all_async();
+    for (const ExecCommand& command : options.exec) {
+      const std::string notice = static_program_notice(command.argv.front(), must_load ? need : PreloadNeed::kOptional);
+      if (notice.empty()) continue;
+      (must_load ? log_.warning(kStaticText) : log_.info(kStaticText)).kv("why", notice);
+    }
     if (options.program.files.is_on()) variables_.push_back(std::string(kReportWritesVariable) + "=" + seccomp_depth());
     return {};
   }

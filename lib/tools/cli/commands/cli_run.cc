@@ -55,8 +55,8 @@ Status take_halt_lock(CliCall& call) {
   NodeClient node = TRY(call.node());
   const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
   // Containers that pass the lease at each write keep it while they have the lock.
-  const bool passes_lease = !is_mounted && status["lease"]["type"].text() == "bucket" &&
-                            !status["lease"]["forwarding"].is_object();
+  const bool passes_lease =
+      !is_mounted && status["lease"]["type"].text() == "bucket" && !status["lease"]["forwarding"].is_object();
   if (status["role"].text() == "primary" && !passes_lease) return {};
   if (!status["lease"]["forwarding"].is_object() && !passes_lease)
     return Error(ErrorCode::kUnsupported,
@@ -122,7 +122,7 @@ Result<PreloadNeed> find_preload_need(CliCall& call, const std::string& data_dir
 // there, it may be running in another container, where it would not see the command's locks.
 Status await_shared_locks(CliCall& call, const std::string& data_dir) {
   const auto has = [&](const std::string& name) { return access((data_dir + "/" + name).c_str(), F_OK) == 0; };
-  const auto sees_node = [&] { 
+  const auto sees_node = [&] {
     return access((sockets_dir(data_dir) + "/" + kStatusSocketName).c_str(), F_OK) == 0 ||
            preload_need(data_dir) != PreloadNeed::kNone;
   };
@@ -162,6 +162,8 @@ Status set_preload(CliCall& call, const std::vector<Options>& of_stores) {
     return {};
   }
   std::vector<std::string> variables = TRY(std::move(found));
+  const std::string notice = need == PreloadNeed::kRequired ? static_program_notice(call.words().front(), need) : "";
+  if (!notice.empty()) call.err() << "litefs: warning: " << notice << std::endl;
   if (!of_stores.empty()) variables.push_back(data_dirs_variable(of_stores));
   if (!of_stores.empty()) variables.push_back(waiting_nodes_variable(of_stores));
   for (const std::string& variable : variables) {
