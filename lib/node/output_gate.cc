@@ -61,7 +61,8 @@ std::vector<std::shared_ptr<Database>> open_ones(Store& store, const std::string
 struct OutputGate::Round {
   std::vector<OutputWait> waits;
   Positions positions;
-  bool is_sent = false;  // RoundQueue::sent()
+  std::map<std::string, bool> gaps;  // by name: whether a wait needs what the node has copied of that file
+  bool is_sent = false;              // RoundQueue::sent()
   Mutex mutex;
   size_t steps GUARDED_BY(mutex) = 1;  // that have not ended
   Status outcome GUARDED_BY(mutex);
@@ -190,7 +191,9 @@ void OutputGate::list_databases_of_term() {
 
 OutputGate::Stamp OutputGate::stamp() {
   MutexLock lock(mutex_);
-  return stamp_locked();
+  Stamp now = stamp_locked();
+  now.wall_ms = parts_.env.clock.wall_ms();
+  return now;
 }
 
 // A handoff that is taken back goes on in the same epoch, and so in the same term.
@@ -245,7 +248,10 @@ bool OutputGate::is_clear(Stamp since, const std::string& name) {
 }
 
 void OutputGate::wait(Stamp since, Done done, Scope scope, size_t coming) {
-  OutputWait wait{since, std::move(done), std::move(scope), coming};
+  enqueue({since, std::move(done), std::move(scope), coming});
+}
+
+void OutputGate::enqueue(OutputWait wait) {
   if (rounds_.add(wait)) return;
   wait.done(is_stopping_ ? lost_role() : Error(ErrorCode::kUnavailable, "the node cannot start a thread"));
 }
@@ -257,7 +263,8 @@ void OutputGate::wait_as_writer(Stamp since, Done done, Scope scope) {
   scope.is_for_writer = true;
   const bool has_own_round = !is_stopping_ && !durability_.wanted_of(scope.name).in_backup &&
                              parts_.databases.is_primary() && rounds_.admit_writer(scope.name);
-  if (has_own_round && capture_once(scope).ok()) {
+  const auto is_whole = [](const Result<Gaps>& gaps) { return gaps.ok() && gaps.value().empty(); };
+  if (has_own_round && is_whole(capture_once(scope))) {
     const auto round = std::make_shared<Round>();
     round->waits.push_back({since, std::move(done), std::move(scope)});
     return replicate(round);
@@ -271,8 +278,10 @@ void OutputGate::begin(std::vector<OutputWait> waits) {
   round->waits = std::move(waits);
   Scope scope = round->waits.front().scope;
   if (scope.timeout_ms == 0) scope.timeout_ms = durability_.wanted_of(scope.name).timeout_ms;
-  const Status captured = capture(scope);
-  if (!captured.ok()) return step_ended(round, captured);
+  const Result<Gaps> gaps = capture(scope);
+  if (!gaps.ok()) return step_ended(round, gaps.error());
+  if (!gaps.value().empty()) hold_back(*round, gaps.value(), scope.timeout_ms);
+  if (round->waits.empty()) return;
   const bool is_named = scope.is_for_response && !covers_files(scope.name, true);
   if (!is_named || parts_.store.find(scope.name)) return replicate(round);
   // A name that no database has may be another spelling of one that the application has written.
@@ -280,10 +289,34 @@ void OutputGate::begin(std::vector<OutputWait> waits) {
   for (OutputWait& one : round->waits) wait(one.since, std::move(one.done), {.is_for_response = true});
 }
 
+void OutputGate::hold_back(Round& round, const Gaps& gaps, int64_t timeout_ms) {
+  const int64_t now_ns = parts_.env.clock.monotonic_ns();
+  std::vector<OutputWait> held;
+  for (OutputWait& wait : std::exchange(round.waits, {})) {
+    const auto blocker = std::ranges::find_if(gaps, [&](const UnreadableFiles::Gap& gap) {
+      return wait.since.wall_ms <= gap.written_wall_ms && gap.copied_ns <= wait.blocked_ns;
+    });
+    if (blocker == gaps.end()) {
+      for (const UnreadableFiles::Gap& gap : gaps) round.gaps[gap.name] |= wait.since.wall_ms <= gap.written_wall_ms;
+      round.waits.push_back(std::move(wait));
+      continue;
+    }
+    rounds_.ended(wait.scope, 1, false);
+    wait.blocked_ns = std::min(wait.blocked_ns, now_ns);
+    if ((now_ns - wait.blocked_ns) / 1'000'000 < timeout_ms) {
+      held.push_back(std::move(wait));
+    } else {
+      wait.done(Error(ErrorCode::kTimedOut, blocker->why.message()));
+    }
+  }
+  if (round.waits.empty() && !held.empty()) parts_.env.runtime.sleep_for(kCaptureAgainAfter);
+  for (OutputWait& wait : held) enqueue(std::move(wait));
+}
+
 void OutputGate::replicate(const std::shared_ptr<Round>& round) {
   const Scope& scope = round->waits.front().scope;
   const int64_t asked_ms = scope.timeout_ms;
-  round->positions = unconfirmed_positions(scope.name);
+  round->positions = unconfirmed_positions(*round);
   rounds_.sent(scope, !round->positions.empty());
   round->is_sent = true;
   const int64_t allowance_ms = parts_.env.keeper ? parts_.env.keeper->allowance_ms() : 0;
@@ -304,7 +337,7 @@ void OutputGate::replicate(const std::shared_ptr<Round>& round) {
   step_ended(round, {});
 }
 
-Status OutputGate::capture_once(const Scope& scope) {
+Result<OutputGate::Gaps> OutputGate::capture_once(const Scope& scope) {
   const std::string& name = scope.name;
   UnreadableFiles::Capture found{.began_wall_ms = parts_.env.clock.wall_ms(), .covers_past = !scope.is_for_response};
   const int64_t began_ns = parts_.env.clock.monotonic_ns();
@@ -330,7 +363,8 @@ Status OutputGate::capture_once(const Scope& scope) {
     if (!name.empty()) return why;
     found.unreadable.try_emplace(database->name(), why);
   }
-  if (!name.empty()) return {};
+  if (!name.empty()) return Gaps();
+  if (front_end && !found.unreadable.empty()) found.reported = front_end->unreplicated();
   {
     MutexLock lock(mutex_);
     found.first_term_wall_ms = first_term_wall_ms_;
@@ -377,7 +411,7 @@ Status OutputGate::record_removals(const std::string& name) {
   return all;
 }
 
-Status OutputGate::capture(const Scope& scope) {
+Result<OutputGate::Gaps> OutputGate::capture(const Scope& scope) {
   if (FilesControl* const keeper = covers_files(scope.name, scope.is_for_response) ? parts_.env.keeper : nullptr) {
     const auto is_over = [this] { return is_stopping_ || !parts_.databases.is_primary(); };
     const Status stored = keeper->wait_stored({scope.timeout_ms, scope.is_for_response, is_over});
@@ -386,13 +420,14 @@ Status OutputGate::capture(const Scope& scope) {
   const Runtime::TimePoint until = parts_.env.runtime.now() + std::chrono::milliseconds(scope.timeout_ms);
   for (;; parts_.env.runtime.sleep_for(kCaptureAgainAfter)) {
     if (is_stopping_ || !parts_.databases.is_primary()) return lost_role();
-    const Status captured = capture_once(scope);
-    if (captured.ok()) return {};
+    Result<Gaps> captured = capture_once(scope);
+    if (captured.ok()) return captured;
     if (parts_.env.runtime.now() >= until) return Error(ErrorCode::kTimedOut, captured.error().message());
   }
 }
 
-OutputGate::Positions OutputGate::unconfirmed_positions(const std::string& name) {
+OutputGate::Positions OutputGate::unconfirmed_positions(const Round& round) {
+  const std::string& name = round.waits.front().scope.name;
   list_databases_of_term();
   Positions positions;
   {
@@ -401,7 +436,9 @@ OutputGate::Positions OutputGate::unconfirmed_positions(const std::string& name)
         name.empty() ? std::pair(unconfirmed_.begin(), unconfirmed_.end()) : unconfirmed_.equal_range(name);
     for (const auto& [each, txid] : std::ranges::subrange(first, end)) {
       // Nobody acknowledges a database that cannot be read, and without a TXID it has not moved in this term.
-      if (!name.empty() || txid.value != 0 || !unreadable_.is_excused(each)) positions.emplace_back(each, Position());
+      const bool is_due = !name.empty() || txid.value != 0 || !unreadable_.is_excused(each);
+      const auto gap = round.gaps.find(each);
+      if (gap == round.gaps.end() ? is_due : gap->second) positions.emplace_back(each, Position());
     }
   }
   for (auto& [each, position] : positions) {

@@ -10,7 +10,8 @@
 // Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
 // A wait that names a database is about that one alone, and no other holds it up (round_queue.h).
 //
-// A database that the node cannot read fails step 1 only if it may have been written (unreadable_files.h).
+// A database that the node cannot read holds back only the waits that may be about a write to it (unreadable_files.h).
+// Those go into the next round, until the node has that write or their time is over.
 //
 // A primary that loses its role keeps the commits that no round has confirmed. It must not show them as a replica.
 //
@@ -66,6 +67,7 @@ class OutputGate final : private NodeWatcher {
 
  private:
   using Positions = std::vector<std::pair<std::string, Position>>;
+  using Gaps = std::vector<UnreadableFiles::Gap>;
   struct Round;
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override;
@@ -74,11 +76,13 @@ class OutputGate final : private NodeWatcher {
 
   Stamp stamp_locked() REQUIRES(mutex_);
   bool is_term_confirmed() REQUIRES(mutex_);
+  void enqueue(OutputWait wait);
   void begin(std::vector<OutputWait> waits);
+  void hold_back(Round& round, const Gaps& gaps, int64_t timeout_ms);
   void replicate(const std::shared_ptr<Round>& round);
-  Status capture(const Scope& scope);
-  Status capture_once(const Scope& scope);
-  Positions unconfirmed_positions(const std::string& name);
+  Result<Gaps> capture(const Scope& scope);
+  Result<Gaps> capture_once(const Scope& scope);
+  Positions unconfirmed_positions(const Round& round);
   void replicate_last_commits();
   void list_databases_of_term();
   using IsConfirmed = std::function<bool(Database& database, const Durability& wanted)>;

@@ -14,6 +14,7 @@ struct RoleStamp {
   uint64_t terms = 0;  // how often it has become the primary
   bool is_primary = false;
   bool is_ahead = false;  // it is no primary any more, and its files may show commits that only it has
+  int64_t wall_ms = 0;    // of that moment; 0: unknown
 
   // The one term that may confirm what an application has done since then: the present one, or else the next.
   uint64_t last_term() const { return terms + (is_primary ? 0 : 1); }
@@ -32,7 +33,8 @@ struct OutputWait {
   RoleStamp since;
   std::function<void(const Status&)> done;
   OutputScope scope;
-  size_t coming = 0;  // further waits that are expected soon
+  size_t coming = 0;               // further waits that are expected soon
+  int64_t blocked_ns = INT64_MAX;  // by Clock::monotonic_ns(): when an unreadable file first held it back
 };
 
 }  // namespace litefs

@@ -1,5 +1,6 @@
 #include "node/readiness.h"
 
+#include "db/lifecycle/file_sharing.h"
 #include "node/authority/decide.h"
 #include "node/core/backup_control.h"
 #include "node/core/files_control.h"
@@ -13,7 +14,8 @@ Status check_databases(Node& node, bool minds_fenced) {
   // Stopped and fenced databases are not evicted.
   for (const std::shared_ptr<Database>& database : node.store().open_ones()) {
     const DatabaseInfo info = database->info();
-    if (info.state == DatabaseState::kStopped || (minds_fenced && info.state == DatabaseState::kFenced)) {
+    const bool is_usable = !minds_fenced || (node.is_primary() && database->sharing().is_on_loan);
+    if (info.state == DatabaseState::kStopped || (!is_usable && info.state == DatabaseState::kFenced)) {
       return Error(ErrorCode::kBusy, "'" + info.name + "' is " + database_state_name(info.state) + ": " + info.detail);
     }
     if (node.is_primary()) continue;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/file_choice.h"
+#include "db/lifecycle/file_sharing.h"
 #include "env/birth_time.h"
 #include "sqlite/header.h"
 #include "sqlite/whole_database.h"
@@ -24,21 +25,43 @@ bool may_be_encrypted(ByteView first, uint64_t size_bytes) {
   return size_bytes % kSmallestPageBytes == 0 && high_bytes * 5 >= std::ssize(first);
 }
 
+bool has_readable_database(Store& store) {
+  return std::ranges::any_of(store.all(), [](const std::shared_ptr<Database>& one) {
+    return one->state() == DatabaseState::kReady && one->exists() && one->name() != kArchiveName;
+  });
+}
+
 }  // namespace
 
-Status UnreadableFiles::check(const Capture& capture) {
+std::vector<UnreadableFiles::Gap> UnreadableFiles::check(const Capture& capture) {
   // A later term excuses nothing more, as a response may wait from one term to the next.
   if (is_first_check_) captured_ns_ = capture.first_term_wall_ms * kNsPerMs;
-  std::map<std::string, int64_t> excused;
+  std::map<std::string, int64_t> excused, unshown;
+  std::vector<Gap> gaps;
   for (const auto& [name, why] : capture.unreadable) {
-    const Excuse excuse = excuse_file(name, capture);
-    if (!excuse) return why;
-    excused.emplace(name, *excuse);
+    if (const Excuse excuse = excuse_file(name, capture)) {
+      excused.emplace(name, *excuse);
+      continue;
+    }
+    const std::shared_ptr<Database> database = store_.find(name);
+    const DatabaseInfo info = database ? database->info() : DatabaseInfo();
+    // The connections of a missing file may write to one that has no name.
+    const int64_t written_ms = info.is_missing || name == kArchiveName ? INT64_MAX : last_write_wall_ms(name);
+    const auto known = gaps_.find(name);
+    const bool looks_old = !is_first_check_ && written_ms < captured_ns_ / kNsPerMs;
+    const int64_t unshown_ms = known != gaps_.end() ? known->second : looks_old ? capture.began_wall_ms : 0;
+    unshown.emplace(name, unshown_ms);
+    const bool is_reported = info.state == DatabaseState::kStopped || capture.reported.contains(name);
+    const bool lets_pass = is_reported && !capture.covers_past && has_readable_database(store_);
+    gaps.push_back({name, why, lets_pass ? std::max(written_ms, unshown_ms) : INT64_MAX,
+                    database ? database->sharing().copied_ns.load() : 0});
   }
+  if (capture.covers_past && !gaps.empty()) return gaps;
   excused_ = std::move(excused);
+  gaps_ = std::move(unshown);
   captured_ns_ = capture.began_wall_ms * kNsPerMs;
   is_first_check_ = false;
-  return {};
+  return gaps;
 }
 
 UnreadableFiles::Excuse UnreadableFiles::excuse_file(const std::string& name, const Capture& capture) {
@@ -82,7 +105,19 @@ UnreadableFiles::Excuse UnreadableFiles::excuse_if_unwritten(const std::string& 
   const auto before = excused_.find(name);
   const bool is_unwritten = before != excused_.end() ? before->second == written_ns
                                                      : written_ns + file_time_error_ns(written_ns) < captured_ns_;
-  return is_unwritten ? Excuse(written_ns) : std::nullopt;
+  return is_unwritten && !gaps_.contains(name) ? Excuse(written_ns) : std::nullopt;
+}
+
+// At the latest. INT64_MAX: unknown.
+int64_t UnreadableFiles::last_write_wall_ms(const std::string& name) {
+  std::error_code error;
+  int64_t written_ns = 0;
+  for (const std::string& path : {root_ + name, std::filesystem::canonical(root_ + name, error).string()}) {
+    const Result<FileInfo> file = files_.info(path);
+    if (error || !file.ok()) return INT64_MAX;
+    written_ns = std::max({written_ns, file.value().ctime_ns, last_write_beside(path)});
+  }
+  return (written_ns + file_time_error_ns(written_ns)) / kNsPerMs;
 }
 
 // Of the WAL and the journal; 0 if both are missing or empty. A reader makes an empty WAL.

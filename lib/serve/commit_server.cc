@@ -227,7 +227,7 @@ void CommitServer::finish_close(const Call& call, const std::string& name) {
   });
 }
 
-// By commits, or by the proxy's responses. Nothing in a lent file can be confirmed.
+// By commits, or by the proxy's responses. The commits to a lent file are confirmed late, or not at all.
 bool CommitServer::is_waited_for(const std::string& name) const {
   const Options& options = node_.options();
   const Durability wanted = options.durability.wanted_of(name);

@@ -343,7 +343,7 @@ class IntoMountedCluster(IntoServedCluster):
 def locked_file(node):
     """Gives the node a new.db of one row, which it cannot replicate for so long."""
     with contextlib.closing(sqlite3.connect(node.data / "new.db", isolation_level=None)) as holder:
-        for statement in "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(1):
+        for statement in "PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=MEMORY", CREATE, insert(1):
             holder.execute(statement)
         (node.data / "new.db").rename(node.mount / "new.db")
         yield

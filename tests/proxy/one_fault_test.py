@@ -8,7 +8,7 @@ from pathlib import Path
 
 from support.case import main
 from support.cluster import make_primary
-from support.node import CREATE, WAL, insert, request, state_of, until
+from support.node import CREATE, ROWS, WAL, insert, request, state_of, until
 from support.proxied import ProxyCase, WebSocket, ask, later, read_to_end, response_of, seen, url
 
 MB = 1 << 20
@@ -37,8 +37,8 @@ class UnreadableDatabase(ProxyCase):
         until(lambda: ask(self.primary, f"/{self.rows[-1]}", "POST").status == 200)
         self.replica.until_rows(self.rows)
 
-    def assert_confirms_nothing(self):
-        self.assertEqual([ask(self.primary, "/").status for _ in range(2)], [502, 502])
+    def assert_serves_but_fails_a_sync(self):
+        self.assert_serves()
         self.assertEqual(self.primary.request("/sync", "POST").status, 504)
 
     def until_other_is_checkpointed(self):
@@ -53,20 +53,30 @@ class UnreadableDatabase(ProxyCase):
 
 
 class Serve(UnreadableDatabase):
-    def test_a_link_holds_responses_only_from_a_write_through_it(self):
+    def test_a_link_fails_only_the_responses_that_may_have_written_through_it(self):
         link = self.primary.mount / "archive.db"
         link.symlink_to(self.plain_file(WAL, CREATE))
         self.primary.until_logged("a database is not replicated")
         self.assertEqual(self.rows_in(link), [])
         self.assert_serves()
         until(lambda: self.primary.request("/sync", "POST").status == 200)
-        writer = sqlite3.connect(link, isolation_level=None)
-        writer.execute(insert(1))
-        self.assert_confirms_nothing()
-        writer.close()  # the commit moves from the WAL into the file
-        self.assert_confirms_nothing()
+        reader = self.connection(self.primary, ROWS, database="archive.db")
+        for row in 1, 2:  # the first stays in the WAL, and the second moves into the file
+            self.assertEqual(ask(self.primary, f"/archive.db/{row}", "POST").status, 502)
+            self.assert_serves_but_fails_a_sync()
+            reader.close()
         link.unlink()
+        until(lambda: self.primary.request("/sync", "POST").status == 200)
+
+    def test_a_stream_ends_that_is_older_than_such_a_write(self):
+        (self.primary.mount / "archive.db").symlink_to(self.plain_file(WAL, CREATE))
+        self.primary.until_logged("a database is not replicated")
+        stream = until(lambda: (one := response_of(self.connect(self.primary, b"GET /stream HTTP/1.0\r\n\r\n")))
+                       .status == 200 and one.readline() and one)
+        self.primary.sql("archive.db", insert(1))
         self.assert_serves()
+        with contextlib.suppress(ConnectionResetError):
+            self.assertEqual(stream.readline(), b"")
 
     def test_a_file_that_no_sqlite_can_write_holds_no_response(self):
         self.until_other_is_checkpointed()
@@ -76,17 +86,33 @@ class Serve(UnreadableDatabase):
             until(lambda: state_of(self.primary, "other.db")["state"] == "fenced")
             self.assert_serves()
 
-    def test_a_file_that_may_be_encrypted_holds_responses(self):
+    def test_a_file_that_may_be_encrypted_fails_a_sync(self):
         self.until_other_is_checkpointed()
         self.overwrite_other(bytes(range(128, 256)) * 64)
-        self.assert_confirms_nothing()
+        self.assert_serves_but_fails_a_sync()
 
-    def test_a_commit_that_the_node_cannot_read_holds_responses_until_it_can(self):
+    def test_an_exclusive_connection_holds_only_a_sync_and_until_its_commits_are_copied(self):
         holder = self.connection(self.primary, "PRAGMA locking_mode=EXCLUSIVE", CREATE, insert(7), database="new.db")
-        self.assert_confirms_nothing()
-        holder.close()
-        self.assert_serves()
-        self.replica.until_rows([7], "new.db")
+        holder.executescript("PRAGMA cache_size=2; BEGIN; CREATE TABLE spilled AS SELECT zeroblob(100000)")
+        self.assert_serves_but_fails_a_sync()
+        holder.executescript(insert(8))  # which commits the open transaction first
+        self.succeeds(self.primary, "sync", "-timeout", "10m")
+        self.assertEqual(ask(self.primary, "/litefs/health").status, 200)
+        self.primary.kill()
+        self.replica.until_rows([7, 8], "new.db")
+
+
+class OnlyDatabase(ProxyCase):
+    way = "serve"
+
+    def test_a_write_that_is_not_replicated_fails_all_responses_if_no_other_database_is_served(self):
+        primary, _ = self.proxied(2, durability=AT_RESPONSE)
+        (primary.mount / "linked.db").symlink_to(self.plain_file(WAL, CREATE))
+        primary.until_logged("a database is not replicated")
+        primary.sql("linked.db", insert(1))
+        self.assertEqual([ask(primary, "/").status for _ in range(2)], [502, 502])
+        primary.write("app.db", WAL, CREATE)
+        until(lambda: ask(primary, "/").status == 200)
 
 
 class Stopped(UnreadableDatabase):
@@ -97,8 +123,10 @@ class Stopped(UnreadableDatabase):
         control.mkdir()
         self.primary.start(wait=False)
         until(lambda: state_of(self.primary, "other.db").get("state") == "stopped" and self.primary.status()["peers"])
-        self.assert_serves()
-        self.assertEqual(self.primary.request("/sync", "POST").status, 504)
+        self.assert_serves_but_fails_a_sync()
+        if self.way == "serve":
+            self.assertEqual(ask(self.primary, "/other.db/1", "POST").status, 502)
+            self.assert_serves()
         self.primary.kill()
 
 

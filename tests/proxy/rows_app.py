@@ -2,6 +2,8 @@
 
   POST /N, GET /add/N   commit the row N     GET /stream   a line for each row, as it comes
   GET /                 all rows             GET /crash    ends the application with 1
+
+A path that begins with /NAME.db uses that database, and not app.db.
 """
 
 import contextlib
@@ -20,8 +22,8 @@ def say(*words):
     os.write(1, f"{' '.join(map(str, words))}\n".encode())
 
 
-def run(statement):
-    with contextlib.closing(sqlite3.connect(f"{directory}/app.db", isolation_level=None, timeout=3600)) as db:
+def run(statement, database="app.db"):
+    with contextlib.closing(sqlite3.connect(f"{directory}/{database}", isolation_level=None, timeout=3600)) as db:
         return [row for row, in db.execute(statement)]
 
 
@@ -33,9 +35,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         word = self.path.rpartition("/")[2]
         if word == "crash":
             os._exit(1)
+        database = [part for part in self.path.split("/")[1:2] if part.endswith(".db")]
         if word.isdigit():
-            run(f"INSERT OR IGNORE INTO t VALUES({word})")
-        rows = run("SELECT x FROM t")
+            run(f"INSERT OR IGNORE INTO t VALUES({word})", *database)
+        rows = run("SELECT x FROM t", *database)
         self.send_response(200)
         self.send_header("X-Node", name)
         self.end_headers()

@@ -200,14 +200,14 @@ class ExclusiveLocking(Preloaded):
         other.execute(insert(2))
         replica.until_rows([1, 2])
 
-    def test_no_sync_confirms_its_commits_before_it_lets_go(self):
+    def test_a_sync_waits_until_its_commits_are_copied(self):
         primary, replica = self.pair(durability={"replicas": 1, "at": "response"})
         holder = self.holder(primary, EXCLUSIVE, insert(2))
-        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
-        self.close(holder)
-        until(lambda: primary.litefs("sync").returncode == 0)
+        for row in 3, 4:
+            self.assertEqual(holder.run(insert(row)), [])
+            self.succeeds(primary, "sync", "-timeout", "10m")
         primary.kill()
-        replica.until_rows([1, 2])
+        replica.until_rows([1, 2, 3, 4])
 
     def test_it_is_refused_for_an_attached_file_where_commits_wait(self):
         """SQLite shows the pragma only to the main database's file."""
@@ -259,13 +259,15 @@ class RollbackJournal(Preloaded):
         replica.until_rows([1, 2])
         self.assertEqual(writer.run("PRAGMA page_size=1024", "VACUUM", insert(3), "BEGIN", insert(-1)), [])
         replica.until_rows([1, 2, 3])
-        until(lambda: primary.litefs("restore", "-force", "app.db", restored).returncode == 0
-              and self.rows_in(restored) == [1, 2, 3])
-        self.assertEqual(primary.litefs("sync", "-timeout", "300ms").returncode, 1)
+        for row, names in (4, []), (5, ["app.db"]):
+            self.assertEqual(writer.run("ROLLBACK", insert(row), "BEGIN", insert(-1)), [])
+            self.succeeds(primary, "backup", "sync", *names, "-timeout", "10m")
+            self.succeeds(primary, "restore", "-force", "app.db", restored)
+            self.assertEqual(self.rows_in(restored), list(range(1, row + 1)))
         primary.kill()
         writer.kill()
-        primary.start().write("app.db", insert(4))
-        replica.until_rows([1, 2, 3, 4])
+        primary.start().write("app.db", insert(6))
+        replica.until_rows([1, 2, 3, 4, 5, 6])
         self.assert_same(nodes)
 
     def test_a_file_too_large_to_be_read_under_a_lock_is_copied_between_commits(self):

@@ -137,12 +137,12 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const Runtime::TimePoint until = env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms);
     // A file that the node has not taken in yet has no position to wait for. It does not hold up the others' upload.
     bool has_uploaded_others = false;
+    const int64_t began_ns = env_.clock.monotonic_ns();
     for (uint64_t seen = 0;; progress_.wait(seen, std::min(until, env_.runtime.now() + kSyncLookEvery))) {
-      FrontEnd* const front_end = node->front_end();
-      Status followed = front_end && !node->is_stopping() ? front_end->catch_up_with(wait.name) : Status();
+      Status followed = catch_up_before(*node, wait.name, began_ns);
       if (followed.ok() && !wait.txid && !node->is_stopping()) followed = node->outputs().record_removals(wait.name);
       // A commit that is named by its TXID has been captured.
-      Status captured = wait.txid ? Status() : check_captured(node->store(), wait.name);
+      Status captured = wait.txid ? Status() : check_captured(node->store(), wait.name, began_ns);
       if (!captured.ok() && captured.error().code() == ErrorCode::kUnavailable) return captured;
       if (followed.ok()) followed = captured;
       if (followed.ok() || (wait.name.empty() && !std::exchange(has_uploaded_others, true))) {

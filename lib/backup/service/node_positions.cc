@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/lifecycle/file_sharing.h"
 #include "db/state/history.h"
 #include "env/data_layout.h"
 #include "env/directory_tree.h"
@@ -27,6 +28,10 @@ Position last_position_in(Database& database, Epoch epoch) {
   return last;
 }
 
+bool is_copied(const std::shared_ptr<Database>& database, int64_t before_ns) {
+  return database && database->sharing().copied_ns > before_ns;
+}
+
 }  // namespace
 
 BackupProgress::Positions positions_of(const std::vector<std::shared_ptr<Database>>& databases) {
@@ -46,10 +51,24 @@ BackupProgress::Positions positions_owed(Store& databases, Epoch epoch) {
   return positions;
 }
 
-Status check_captured(Store& databases, const std::string& name) {
+Status catch_up_before(Node& node, const std::string& name, int64_t before_ns) {
+  FrontEnd* const front_end = node.front_end();
+  if (!front_end || node.is_stopping() || is_copied(node.store().find(name), before_ns)) return {};
+  const Status followed = front_end->catch_up_with(name);
+  if (followed.ok() || !name.empty()) return followed;
+  const Result<std::map<std::string, Error>> unreadable = front_end->catch_up_with_readable();
+  if (!unreadable.ok()) return followed;
+  for (const auto& [each, why] : unreadable.value()) {
+    if (!is_copied(node.store().find(each), before_ns)) return why;
+  }
+  return {};
+}
+
+Status check_captured(Store& databases, const std::string& name, int64_t before_ns) {
   for (const std::shared_ptr<Database>& database : name.empty() ? databases.all() : std::vector{databases.find(name)}) {
     const DatabaseState state = database ? database->state() : DatabaseState::kReady;
     if (state != DatabaseState::kStopped && state != DatabaseState::kFenced) continue;
+    if (state == DatabaseState::kFenced && is_copied(database, before_ns)) continue;
     return Error(
         state == DatabaseState::kStopped ? ErrorCode::kUnavailable : ErrorCode::kBusy,
         database->name() + " is " + database_state_name(state) + ", and so not backed up: " + database->info().detail);

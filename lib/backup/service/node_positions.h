@@ -18,7 +18,10 @@ BackupProgress::Positions positions_owed(Store& databases, Epoch epoch);
 Status drain_databases(const std::vector<std::shared_ptr<Database>>& databases);
 
 // An error if the file of a database may have commits beyond its position. An empty name stands for all.
-Status check_captured(Store& databases, const std::string& name);
+// `before_ns`: only commits before this time count, by Clock::monotonic_ns().
+Status check_captured(Store& databases, const std::string& name, int64_t before_ns = INT64_MAX);
+// FrontEnd::catch_up_with(), for those commits.
+Status catch_up_before(Node& node, const std::string& name, int64_t before_ns);
 // Empty: the node replicates all database files.
 std::string unreplicated_text(FrontEnd* front_end);
 // The files that the node has not taken in, each with its database's position.

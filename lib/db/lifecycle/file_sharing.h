@@ -62,6 +62,9 @@ class FileSharing {
   virtual Status reopen() REQUIRES(capture_mutex) { return open_own_files(); }
 
   std::atomic<bool> is_file_open{false};  // on the mount, which tells
+  std::atomic<bool> is_on_loan{false};    // and for so long that the node compares the file (db/plain/lent_file.h)
+  // By Clock::monotonic_ns(). Such a comparison has recorded all that was committed before this time.
+  std::atomic<int64_t> copied_ns{0};
 
  protected:
   // Behind the fence, in place of a recovery. False: the database needs one.

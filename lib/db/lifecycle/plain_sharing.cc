@@ -94,6 +94,7 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
   if (loan_ && !overwritten_ && state_.status.exists() && is_loan_lasting()) return follow_lent_file(settings.epoch);
   if (loan_) state_.life.on(Life::kClose);
   lent_file_.forget();
+  is_on_loan = false;
   Status started = overwritten_ ? overwritten_->finish(settings.is_patient) : Status();
   if (overwritten_ && overwritten_->has_resumed()) settings.is_patient = false;
   if (settings.epoch.value == 0) started = {};  // a replica gets its content from the primary
@@ -352,10 +353,12 @@ Error PlainSharing::follow_lent_file(Epoch epoch) {
     if (!state_.life.is_open()) state_.life.on(Life::kOpen);
     captured = lent_file_.capture();
   }
+  copied_ns = lent_file_.copied_ns();
+  is_on_loan = true;
   const std::string fate = captured.ok() ? "are copied late" : "are not copied (" + captured.error().message() + ")";
   const bool has_journal = is_kept_out_of_wal();
   const std::string cause = has_journal ? "the application has chosen a rollback journal" : kKeptLockedText;
-  Error why(ErrorCode::kBusy, cause + ", so its commits " + fate + ", and none is confirmed until it closes the " +
+  Error why(ErrorCode::kBusy, cause + ", so its commits " + fate + ", and handoffs fail until it closes the " +
                                   "database; let it use " + (has_journal ? "journal_mode=WAL" : "locking_mode=NORMAL"));
   state_.life.on(Life::kUnfollow, why.message());
   return why;

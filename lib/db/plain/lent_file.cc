@@ -67,6 +67,7 @@ Status LentFile::capture() {
   const int64_t took_ns = state_.env.clock.monotonic_ns() - began_ns;
   due_ns_ = began_ns + std::max(kComparisonPauseMinNs, kPausePerComparison * took_ns);
   if (compared.ok()) compared = state_.sync_log();
+  if (compared.ok()) copied_ns_ = began_ns;
   if (compared.ok()) excused_until_ns_ = due_ns_ + kFailuresExcusedNs;
   const bool is_excused = !compared.ok() && compared.error().code() == ErrorCode::kBusy && began_ns < excused_until_ns_;
   outcome_ = is_excused ? Status() : compared;

@@ -23,6 +23,8 @@ class LentFile {
   // Records what has changed, if a comparison is due. The database is open as a primary's, and has no pin.
   // An error: the comparisons have been failing for some seconds, or none has succeeded yet.
   Status capture() REQUIRES(capture_mutex);
+  // When the last comparison that has succeeded began.
+  int64_t copied_ns() const { return copied_ns_; }
   // For the end of a loan.
   void forget();
 
@@ -38,6 +40,7 @@ class LentFile {
   std::tuple<uint32_t, int64_t> compared_;  // the file's change counter and time
   WalAnchor compared_wal_;
   int64_t due_ns_ = 0;
+  int64_t copied_ns_ = 0;
   int64_t excused_until_ns_ = 0;  // failures before this time are not told
   Status outcome_;
 };

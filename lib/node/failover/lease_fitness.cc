@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/lifecycle/file_sharing.h"
 #include "node/core/files_control.h"
 
 namespace litefs {
@@ -24,6 +25,8 @@ void LeaseFitness::look(bool has_primary, int64_t now_ms) {
   for (const std::shared_ptr<Database>& database : parts_.store.open_ones()) {
     const DatabaseState state = database->state();
     if (state != DatabaseState::kFenced && state != DatabaseState::kStopped) continue;
+    // The application has chosen that, and would do so on the next primary too.
+    if (state == DatabaseState::kFenced && parts_.databases.is_primary() && database->sharing().is_on_loan) continue;
     unserved_ = database->name();
     if (state == DatabaseState::kFenced) next_handoff_ms_ = std::max(next_handoff_ms_, served_all_ms_ + kFencedMinMs);
     return;
