@@ -226,6 +226,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
 // the loop, for the server.
 Node::~Node() {
   stop();
+  reporter_.reset();
   incidents_.reset();
   disk_->stop();
   housekeeper_.reset();

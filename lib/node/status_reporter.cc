@@ -16,6 +16,11 @@
 namespace litefs {
 namespace {
 
+constexpr int64_t kSampleEveryMs = 1000;
+constexpr size_t kLoadSamplesMax = 300;
+// A sample walks over each replica's databases on the loop. With more than so many, samples become rarer.
+constexpr size_t kSampledPerSecondMax = 1000;
+
 std::optional<ForwardingStatus> forwarding_status(const RoleParts& parts) {
   if (!parts.options.replica_writes.forwards) return std::nullopt;
   const NodeMetrics::Forwarding& counts = parts.env.metrics.forwarding;
@@ -111,6 +116,51 @@ std::optional<PrimaryStatus> primary_of(const ReplicaRole& replica, const std::s
 
 }  // namespace
 
+StatusReporter::StatusReporter(const DatabaseRelay& relay, RoleParts parts, RoleMachine& roles,
+                               IncidentWatch& incidents, const std::unique_ptr<AddressCheck>& address_check,
+                               const BucketFollower* bucket_follower)
+    : relay_(relay),
+      parts_(std::move(parts)),
+      roles_(roles),
+      incidents_(incidents),
+      address_check_(address_check),
+      bucket_follower_(bucket_follower),
+      sampler_(parts_.pulse.timer([this] { add_sample(); })) {
+  sampler_->start(0, kSampleEveryMs);
+}
+
+Epoch StatusReporter::epoch() const {
+  return parts_.databases.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
+}
+
+void StatusReporter::add_sample() {
+  if (samples_to_skip_ != 0) {
+    --samples_to_skip_;
+    return;
+  }
+  LoadSample sample{.at_ns = stopwatch_ns(),
+                    .epoch = epoch(),
+                    .commit = TimesTotal::of(parts_.env.metrics.commit),
+                    .visible = TimesTotal::of(parts_.env.metrics.commit_to_visible),
+                    .lag_ms = roles_.lag_ms()};
+  size_t walked = 0;
+  for (const ReplicaStatus& replica : parts_.server.status()) {
+    uint64_t behind = 0;
+    for (const PeerDatabaseStatus& database : peer_of(replica).databases) behind += database.behind_txids;
+    sample.behind_txids = std::max(behind, sample.behind_txids.value_or(0));
+    walked += replica.databases.size();
+  }
+  samples_to_skip_ = walked / kSampledPerSecondMax;
+  if (history_.size() == kLoadSamplesMax) history_.erase(history_.begin());
+  history_.push_back(sample);
+}
+
+LoadHistory StatusReporter::history() {
+  LoadHistory history;
+  parts_.access.run([&] { history = history_; });
+  return history;
+}
+
 NodeStatus StatusReporter::status() {
   NodeStatus status;
   parts_.access.run([&] { status = status_on_loop(); });
@@ -133,7 +183,7 @@ NodeStatus StatusReporter::status_on_loop() {
   status.hostname = parts_.options.hostname;
   status.node_id = parts_.node.node();
   status.cluster_id = parts_.node.cluster();
-  status.epoch = parts_.databases.is_primary() ? parts_.databases.epoch() : parts_.node.epoch();
+  status.epoch = epoch();
   status.mount = parts_.options.fuse_dir;
   if (FrontEnd* front_end = relay_.front_end()) status.passthrough = front_end->passthrough();
   if (const ServeOptions& serve = parts_.options.program.serve; serve.is_on)

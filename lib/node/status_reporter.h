@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "node/failover/role_parts.h"
+#include "node/status/load_history.h"
 #include "node/status/status.h"
 
 namespace litefs {
@@ -20,17 +21,13 @@ class RoleMachine;
 
 class StatusReporter {
  public:
+  // Before the loop runs. It must be destroyed before the loop is.
   StatusReporter(const DatabaseRelay& relay, RoleParts parts, RoleMachine& roles, IncidentWatch& incidents,
-                 const std::unique_ptr<AddressCheck>& address_check, const BucketFollower* bucket_follower)
-      : relay_(relay),
-        parts_(std::move(parts)),
-        roles_(roles),
-        incidents_(incidents),
-        address_check_(address_check),
-        bucket_follower_(bucket_follower) {}
+                 const std::unique_ptr<AddressCheck>& address_check, const BucketFollower* bucket_follower);
 
   // For any thread but the loop's.
   NodeStatus status();
+  LoadHistory history();
   // What status() has of one database, if anything.
   std::optional<DatabaseStatus> database_status(const std::shared_ptr<Database>& database);
   // As status(), for the loop's thread.
@@ -39,6 +36,8 @@ class StatusReporter {
   LeaseStatus lease_status();
 
  private:
+  Epoch epoch() const;
+  void add_sample();
   void add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,
                      const ReplicaRole* replica);
 
@@ -49,6 +48,9 @@ class StatusReporter {
   IncidentWatch& incidents_;
   const std::unique_ptr<AddressCheck>& address_check_;  // null except on a static primary
   const BucketFollower* const bucket_follower_;         // null unless the lease is in the bucket
+  LoadHistory history_;
+  size_t samples_to_skip_ = 0;
+  const std::unique_ptr<Timer> sampler_;
 };
 
 }  // namespace litefs

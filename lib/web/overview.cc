@@ -4,6 +4,7 @@
 
 #include "node/core/node_file.h"
 #include "node/node.h"
+#include "node/status_reporter.h"
 #include "web/answers.h"
 
 namespace litefs {
@@ -77,9 +78,22 @@ void write_totals(JsonWriter& json, const NodeStatus& status, const Totals& tota
   json.key("wal_bytes").value(totals.wal_bytes).end_object();
 }
 
-void write_times(JsonWriter& json, const Histogram& times) {
-  const Histogram::Reading reading = times.read();
-  json.begin_object().key("count").value(reading.count()).key("sum_us").value(reading.sum_ns / 1000).end_object();
+void write_times(JsonWriter& json, TimesTotal times) {
+  json.begin_object().key("count").value(times.count).key("sum_us").value(times.sum_us).end_object();
+}
+
+void write_history(JsonWriter& json, Node& node) {
+  json.begin_array();
+  for (const LoadSample& sample : node.reporter().history()) {
+    json.begin_object().key("uptime_ms").value((sample.at_ns - node.environment().metrics.began_ns) / 1'000'000);
+    json.key("epoch").value(sample.epoch.value);
+    write_times(json.key("commit"), sample.commit);
+    write_times(json.key("visible"), sample.visible);
+    sample.lag_ms ? json.key("lag_ms").value(*sample.lag_ms) : json.key("lag_ms").null();
+    if (sample.behind_txids) json.key("behind_txids").value(*sample.behind_txids);
+    json.end_object();
+  }
+  json.end_array();
 }
 
 }  // namespace
@@ -90,6 +104,7 @@ Result<OverviewQuery> overview_query(HttpExchange& exchange) {
   const std::string sort = exchange.request().query("sort").value_or("state");
   query.is_descending = sort.starts_with('-');
   query.rank = TRY(rank_by(sort.substr(query.is_descending ? 1 : 0)));
+  query.wants_history = exchange.request().query("history").has_value();
   query.offset = TRY(parameter(exchange, "offset", parse_count)).value_or(0);
   query.limit = TRY(parameter(exchange, "limit", parse_count)).value_or(query.limit);
   if (query.limit >= 1 && query.limit <= OverviewQuery::kLimitMax) return query;
@@ -106,9 +121,11 @@ std::string overview_json(Node& node, const NodeReport& report, const WalSizes& 
   for (const PeerStatus& peer : status.peers) write_peer_summary(json, peer);
   json.end_array().key("known_replicas").begin_array();
   for (const std::string& url : node.node_file().replicas()) json.value(url);
-  json.end_array().key("uptime_ms").value(uptime_ms(metrics));
-  write_times(json.key("commit"), metrics.commit);
-  write_times(json.key("visible"), metrics.commit_to_visible);
+  json.end_array();
+  if (query.wants_history) write_history(json.key("history"), node);
+  json.key("uptime_ms").value(uptime_ms(metrics));
+  write_times(json.key("commit"), TimesTotal::of(metrics.commit));
+  write_times(json.key("visible"), TimesTotal::of(metrics.commit_to_visible));
   write_totals(json.key("totals"), status, totals_of(report, wals));
   write_newest_lost(json.key("lost"), report);
   write_listed(json, status, query);

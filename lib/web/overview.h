@@ -6,7 +6,7 @@
 
 namespace litefs {
 
-// Which databases are listed.
+// Which databases are listed, and whether the last minutes are.
 struct OverviewQuery {
   static constexpr uint64_t kLimitMax = 200;
   // Databases of one rank are listed by name. Null: by name alone.
@@ -17,6 +17,7 @@ struct OverviewQuery {
   bool is_descending = false;
   uint64_t offset = 0;  // beyond the end: the last page
   uint64_t limit = 20;
+  bool wants_history = false;
 };
 
 // kInvalid names the parameter that is wrong.

@@ -68,7 +68,7 @@ function set(element, content) {
 }
 
 const toned = (tone, text) => ({text, "data-tone": tone});
-const badge = role => toned({primary: "good", replica: ""}[role] ?? "warn", role.replace("-", " "));
+const badge = role => toned({primary: "good", replica: "", down: "bad"}[role] ?? "warn", role.replace("-", " "));
 
 // Gives `list` a copy of the template for each item. An item has a content for each data-part, and for `self`.
 function setList(list, template, items) {
@@ -86,6 +86,10 @@ function setList(list, template, items) {
 // Empty where the node reaches none.
 const primaryOf = answer =>
   answer.role === "primary" ? answer.hostname : answer.primary?.connected ? answer.primary.hostname : "";
+
+// The timeline's events that last, which `litefs status` lists as problems.
+const problemsOf = ({timeline}, kind) => timeline.filter(event => event.lasts && (!kind || event.kind === kind));
+const ownProblem = (answer, kind) => problemsOf(answer, kind).find(event => event.node_id === answer.node_id);
 
 function ownState({role, primary, lag_ms}) {
   if (role === "primary") return toned("good", "Holds the lease");
@@ -108,6 +112,24 @@ function routeOf({source_id, round_trip_ms, lag_ms}, places) {
   const source = places.find(place => place.node_id === source_id);
   return !source ? "" : facts(`from ${source.hostname}`, round_trip_ms !== null && `round trip ${duration(round_trip_ms)}`,
                               lag_ms !== null && `lag ${lag_ms ? duration(lag_ms) : "< 1 s"}`);
+}
+
+// The roster keeps a dead node in sync until a commit passes it by, so the problems have the last word.
+function markDead(found, answer) {
+  const named = name => [...found.values()].find(node => node.name === name);
+  // That problem names the last primary, and the URLs of the voters that are missing.
+  const missing = ownProblem(answer, "no-primary")?.what.split(/[:,;]? /) ?? [];
+  for (const node of found.values()) {
+    const wasPrimary = missing.some((word, i) => word === node.name && missing[i - 1] === "was");
+    if (!node.isSelf && (wasPrimary || missing.includes(node.url))) node.state = toned("bad", "Not reached");
+  }
+  for (const {what} of problemsOf(answer, "node-away")) {
+    const [name] = what.split(" ");
+    // A read replica lists no members. With a static lease the node has a card already, perhaps under its URL.
+    if (!named(name) && answer.lease.type !== "static") found.set(name, {name});
+    const node = named(name);
+    if (node && node.isDown !== false) Object.assign(node, {role: "down", state: toned("bad", what), route: ""});
+  }
 }
 
 // A primary knows which replicas are connected. A replica knows what the lease and the others say.
@@ -147,11 +169,13 @@ function nodesOf(answer) {
     if (!found.has(id) && isNew(url) && found.size < NODES_MAX) add(id, {name, url, ...down});
   }
   const hasPlaces = !isPrimary && places.some(place => place.region);
-  // A static lease has no members. A former replica may have been taken away on purpose, and is no reason for a notice.
+  // A static lease has no members. A former replica may have been taken away on purpose.
+  const tone = problemsOf(answer, "node-away").length ? "bad" : "warn";
   for (const url of answer.lease.type === "static" && !hasPlaces ? answer.known_replicas.filter(isNew) : []) {
-    const state = isPrimary ? toned("warn", "Not connected any more") : toned("", "Not known here");
+    const state = isPrimary ? toned(tone, "Not connected any more") : toned("", "Not known here");
     add(url, {name: url, url, state});
   }
+  markDead(found, answer);
   for (const [id, node] of found) node.region ??= nodes.get(id)?.region ?? "";
   return found;
 }
@@ -188,8 +212,13 @@ function showCluster() {
 const SEVERITY_TONES = {routine: "", warning: "warn", outage: "bad"};
 const RUN_TONES = {running: "good", failed: "bad"};
 const RUNNING_LINES = 5;
-// This node's problems of other kinds have notices of their own.
-const NOTICED_KINDS = ["application", "proxy", "changes"];
+// This node's problems of these kinds have notices of their own.
+const NOTICED_KINDS = ["store", "files", "uncovered", "lag"];
+
+// An event that stands for several exits lasts from the first to the last.
+const endOf = event => event.at_ms + (event.length_ms ?? 0);
+const lastExit = ({timeline}) =>
+  timeline.filter(({kind}) => kind === "exit").sort((a, b) => endOf(a) - endOf(b)).at(-1);
 
 const entry = (tone, text, {time = "", note = "", output = []}) =>
   ({self: toned(tone), text, time, note, output: output.join("\n")});
@@ -214,9 +243,10 @@ function proxyEntry({hostname, proxy: {period_ms, requests, failures, server_err
 function showApplication() {
   const runs = overview.nodes.flatMap(({hostname, is_primary, applications}) =>
     applications.filter(({state}) => is_primary || state !== "stopped").map(run => runEntry(hostname, run)));
-  const exit = overview.timeline.findLast(({kind}) => kind === "exit");
+  const exit = lastExit(overview);
   if (exit) {
-    runs.push(entry("", `Last exit, on ${exit.hostname}: ${exit.what}`, {time: moment(exit.at_ms), output: exit.output}));
+    const time = moment(endOf(exit));
+    runs.push(entry("", `Last exit, on ${exit.hostname}: ${exit.what}`, {time, output: exit.output}));
   }
   const proxies = overview.nodes.filter(({proxy}) => proxy).map(proxyEntry);
   $("application").hidden = runs.length + proxies.length === 0;
@@ -234,14 +264,16 @@ function showTimeline() {
     })).reverse());
 }
 
-function* problemNotices({timeline, node_id}) {
-  const problems = timeline.filter(event => event.lasts && (event.node_id !== node_id || NOTICED_KINDS.includes(event.kind)));
+function* problemNotices(answer) {
+  if (answer.outage) yield ["bad", "Outage:", "clients are not served."];
+  const problems = problemsOf(answer).filter(({node_id, kind}) =>
+    node_id !== answer.node_id || !NOTICED_KINDS.includes(kind));
   for (const {severity, hostname, what, remedy} of problems) {
     yield [SEVERITY_TONES[severity], `On ${hostname}, ${what}.`, `Remedy: ${remedy}.`];
   }
-  const exit = timeline.findLast(({kind}) => kind === "exit");
-  if (!problems.length && exit && Date.now() - exit.at_ms < EXIT_WARNING_MS) {
-    yield ["warn", `At ${clock(exit.at_ms)} on ${exit.hostname}, ${exit.what}.`, "The timeline has more."];
+  const exit = lastExit(answer);
+  if (!problems.length && exit && Date.now() - endOf(exit) < EXIT_WARNING_MS) {
+    yield ["warn", `At ${clock(endOf(exit))} on ${exit.hostname}, ${exit.what}.`, "The timeline has more."];
   }
 }
 
@@ -310,7 +342,7 @@ function* backupNotices({state, error, damage, warning, lag_ms, gap_at}) {
 
 // ---- what needs a look ----
 
-// Yields [tone, what, why].
+// Yields [tone, what, why]. Within a tone, the worst comes first.
 function* notices() {
   if (failure) {
     const shown = overview ? `What you see is from ${clock(answeredAt)}. ` : "";
@@ -319,21 +351,16 @@ function* notices() {
   if (!overview) return;
   const {role, primary, lag_ms, detail, waits_for, totals, lease, security} = overview;
   yield* problemNotices(overview);
-  if (security.risk) yield ["warn", "This node is not protected:", security.risk];
   if (security.error) yield ["bad", "TLS fails:", security.error];
-  const certificateMs = security.certificate_expires_ms - Date.now();
-  if (certificateMs > 0 && certificateMs < CERTIFICATE_WARNING_MS) {
-    yield ["warn", `This node's certificate expires in ${duration(certificateMs)}.`, "Renew it."];
-  }
   if (role === "replica" && !primary?.connected) {
-    yield ["bad", "No primary is reached.", facts("What is read here may be old", primary?.error)];
+    const why = facts("What is read here may be old", primary?.error);
+    if (!ownProblem(overview, "no-primary")) yield ["bad", "No primary is reached.", why];
   } else if (lag_ms >= LAG_WARNING_MS) {
     yield ["warn", "This replica is behind.", "What is read here may be old."];
   }
-  if (detail) yield ["warn", "The node reports:", detail];
+  const isTold = problemsOf(overview).some(({what}) => what.includes(detail));
+  if (detail && !isTold) yield ["warn", "The node reports:", detail];
   if (waits_for) yield ["warn", "Not ready.", `The node waits for ${waits_for}.`];
-  const down = [...nodes.values()].filter(node => node.isDown).map(node => node.name);
-  if (down.length) yield ["warn", `${count(down.length, "replica")} not connected:`, down.join(", ")];
   if (overview.backup) yield* backupNotices(overview.backup);
   yield* fileNotices(overview);
   if (totals.troubled) yield ["warn", `${count(totals.troubled, "database")} to look at.`, "The list below says why."];
@@ -341,10 +368,15 @@ function* notices() {
   if (lease.unknown_outcomes) {
     yield ["warn", `${count(lease.unknown_outcomes, "commit")} with an unknown outcome`, "since the node's start."];
   }
+  if (security.risk) yield ["warn", "This node is not protected:", security.risk];
+  const certificateMs = security.certificate_expires_ms - Date.now();
+  if (certificateMs > 0 && certificateMs < CERTIFICATE_WARNING_MS) {
+    yield ["warn", `This node's certificate expires in ${duration(certificateMs)}.`, "Renew it."];
+  }
 }
 
 function showHeader() {
-  const all = [...notices()];
+  const all = [...notices()].sort(([a], [b]) => (b === "bad") - (a === "bad"));
   setList($("notices"), "notice", all.map(([tone, what, why]) => ({self: toned(tone), what, why})));
   set($("link"), isLocked ? toned("", "Signed out") : isPaused ? toned("", "Paused") : failure ? toned("bad", "Offline")
                : overview ? toned("good", "Live") : toned("", "Connecting"));
@@ -355,7 +387,8 @@ function showHeader() {
   $("use-https").hidden = !isLocked || IS_HTTPS;
   set($("host"), overview?.hostname ?? location.host);
   document.body.classList.toggle("unreachable", failure !== "");
-  const title = facts($("host").textContent, failure ? "offline" : overview?.role, "litefs");
+  const isOutage = document.body.classList.toggle("outage", !failure && overview?.outage === true);
+  const title = facts(isOutage && "Outage", $("host").textContent, failure ? "offline" : overview?.role, "litefs");
   document.title = all.length ? `⚠ ${title}` : title;
   if (!overview) return;
   const {role, primary, mount, plain_dir, uptime_ms, version, node_id, cluster_id, security} = overview;
@@ -381,19 +414,19 @@ const REPLICA_GRAPHS = [
 ];
 let picked = null;  // the sample that the pointer or the arrow keys have chosen
 
-// A value that is null is not known.
-function addSample(now) {
+// `now` is an answer, or an item of its history. A value that is null is not known.
+function addSample(now, at) {
   const before = counted?.uptime_ms <= now.uptime_ms ? counted : null;
   if (before && now.uptime_ms - before.uptime_ms < POLL_MS / 2) return;
   const grown = (name, key) => now[name][key] - before[name][key];
   const mean = name => before && grown(name, "count") > 0 ? grown(name, "sum_us") / grown(name, "count") / 1000 : null;
-  samples = samples.filter(sample => answeredAt - sample.at <= GRAPH_SPANS_MS.at(-1));
+  samples = samples.filter(sample => sample.at < at && at - sample.at <= GRAPH_SPANS_MS.at(-1));
   samples.push({
-    at: answeredAt,
+    at,
     follows: before !== null,
     epoch: now.epoch,
     rate: before && (grown("commit", "count") + grown("visible", "count")) * 1000 / (now.uptime_ms - before.uptime_ms),
-    behind: now.peers.length ? Math.max(...now.peers.map(peer => peer.behind_txids)) : null,
+    behind: now.peers?.length ? Math.max(...now.peers.map(peer => peer.behind_txids)) : now.behind_txids ?? null,
     lag: now.lag_ms,
     commit: mean("commit"),
     visible: mean("visible"),
@@ -416,7 +449,7 @@ function graph({key, title, words, floor, none = "–"}) {
     if (i === 0 || !sample.follows || samples[i - 1][key] === null) runs.push([]);
     runs.at(-1).push(sample);
   });
-  const newEpochs = samples.filter((sample, i) => i > 0 && sample.epoch !== samples[i - 1].epoch);
+  const newEpochs = samples.filter((sample, i) => samples[i - 1]?.epoch > 0 && sample.epoch !== samples[i - 1].epoch);
   return {
     title,
     value: shown[key] === null ? {text: shown.follows ? none : "–", class: "quiet"}
@@ -694,7 +727,7 @@ async function follow() {
 async function ask(controller) {
   const limit = setTimeout(() => controller.abort(), ANSWER_MAX_MS * (failure ? 6 : 1));
   try {
-    const query = new URLSearchParams({...view, limit: ROWS});
+    const query = new URLSearchParams({...view, limit: ROWS, ...!counted && {history: 1}});
     const response = await get(`overview?${query}`, controller.signal);
     if (response.status === 401 || (token && [403, 429].includes(response.status))) {
       return {refusal: token ? `The node refuses: ${(await response.text()).trim()}` : ""};
@@ -714,7 +747,8 @@ function take(answer) {
   [overview, nodes, answeredAt, failure] = [answer, nodesNow, Date.now(), ""];
   if (token) inStorage(storage => storage.setItem(TOKEN_KEY, token));
   view.offset = answer.offset;
-  addSample(answer);
+  if (answer.history) counted = null;
+  for (const past of [...answer.history ?? [], answer]) addSample(past, answeredAt - answer.uptime_ms + past.uptime_ms);
   streamBytes = 0;
   if (!stream && isLive()) follow();
   if (!feedRequest) pollFeed();

@@ -3,8 +3,10 @@
 import base64
 import contextlib
 import hashlib
+import json
 import os
 import random
+import re
 import shlex
 import signal
 import sqlite3
@@ -71,8 +73,8 @@ class Page(Case):
         fill_graphs(nodes)
         page.shot("primary")
         replica.kill()
-        page.shows("#nodes li", "node2 replica Not connected")
-        page.shows("#notices li", "1 replica not connected: node2")
+        page.shows("#nodes li", "node2 down node2 is not connected: it is down, or cut off")
+        page.shows("#notices li", "On node0, node2 is not connected")
         page.shows("#events li", "node2 is not connected")
         fill_graphs(nodes)
         page.shot("replica-down")
@@ -82,6 +84,22 @@ class Page(Case):
         replica.start()
         page.shows("#events li", "node2 has connected")
         until(lambda: len(page.texts("#nodes li")) == 3 and not page.texts("#notices li"))
+
+    def test_the_graphs_begin_with_what_came_before_the_page(self):
+        primary, replica = nodes = self.cluster(2)
+
+        def has_commits_in_history(node, key):
+            counts = [past[key]["count"] for past in json.loads(node.request("/overview?history=1").body)["history"]]
+            return len(set(counts)) > 2
+
+        until(lambda: write(nodes) or (has_commits_in_history(primary, "commit")
+                                       and has_commits_in_history(replica, "visible")))
+        for node in nodes:
+            openapi.check("GET", "/overview", node.request("/overview?history=1"))
+            page = self.open(node)
+            self.assertNotIn("at most 0 in", page.value("document.querySelector('figure svg').ariaLabel"))
+            self.assertIn("L", page.value("document.querySelectorAll('[data-part=line]')[1].getAttribute('d')"))
+            page.shot("history-" + node.name)
 
     def test_nodes_are_grouped_by_region_and_a_read_replica_may_leave(self):
         voters = patient(self.cluster(1, "raft", start=False))
@@ -103,11 +121,16 @@ class Page(Case):
         page = self.open(watched)
         page.emulate(scheme="dark")
         fill_graphs(nodes)
+        until(lambda: all(any(text.startswith(node.name) for text in page.texts("#nodes li")) for node in nodes))
         # Without a majority the failover lasts until the page has shown it.
         third.kill()
         old.kill()
         until(lambda: watched.status().get("role") == "replica")
-        page.shows("#notices li", "No primary is reached")
+        page.shows("#notices li:first-child", "Outage: clients are not served")
+        page.shows("#notices li:nth-child(2)", "this node reaches no primary")
+        for dead in old, third:
+            page.shows("#nodes li", f"{dead.name} Not reached")
+        self.assertEqual((watched.litefs("status").returncode, page.value("document.title")[:8]), (4, "⚠ Outage"))
         page.shot("failover-during")
         third.start(wait=False)
         old.start(wait=False)
@@ -115,7 +138,7 @@ class Page(Case):
         until(lambda: page.value("document.querySelector('[data-part=marks]').getAttribute('d')"))
         self.assertRegex(" ".join(page.texts("#events li")), "is the primary.*No primary is reached")
         until(lambda: len(page.texts("#nodes li")) == 3)
-        until(lambda: all(node.is_ready() for node in nodes))
+        until(lambda: all(node.is_ready() for node in nodes) and "Outage" not in page.value("document.title"))
         fill_graphs(nodes)
         page.shot("failover-after")
 
@@ -134,10 +157,11 @@ class Page(Case):
         old.kill()
         page.shows("#timeline li", f"in place of {old.name}")
         until(lambda: [run for run in page.texts("#runs li") if ": running" in run and not run.startswith(old.name)])
+        page.shows("#nodes li", f"{old.name} down")
         broken.touch()
         nodes.remove(old)
         until(lambda: primary_of(nodes).litefs("handoff").returncode == 0)
-        page.shows("#notices li", "the application keeps failing")
+        until(lambda: re.match("Outage.*keeps failing.*is not connected", " ".join(page.texts("#notices li"))))
         page.shows("#runs li", "the application exited with code 7")
         page.shows("#runs pre", "cannot read <img src=x>")
         self.assertEqual(page.value("document.images.length"), 0)
