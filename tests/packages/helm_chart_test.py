@@ -7,6 +7,7 @@ import base64
 import json
 import re
 import secrets
+import shlex
 import subprocess
 import sys
 
@@ -21,6 +22,7 @@ HELM = find_helm()
 MANIFESTS = TOP / "examples/deploy/kubernetes"
 VARIABLES = {"POD_NAME": "notes-0", "POD_NAMESPACE": "notes", "BACKUP_URL": "s3://bucket/notes",
              "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"}
+LOCAL = [{"name": "Litefs-Local", "value": "1"}]
 LEAST = {"app": {"image": {"repository": "shop", "tag": "7"}}}
 MOST = yaml.safe_load("""
 replicaCount: 6
@@ -136,12 +138,12 @@ class Chart(Case):
         claim = stateful["volumeClaimTemplates"][0]["spec"]
         for found, wanted in (
                 (app["args"], MOST["app"]["args"]), (app["resources"]["limits"], {"memory": "1Gi"}),
-                (app["readinessProbe"]["httpGet"], {"path": "/up?deep=1", "port": 8081}),
+                (app["readinessProbe"]["httpGet"], {"path": "/up?deep=1", "port": 8081, "httpHeaders": LOCAL}),
                 (node["env"][-1], {"name": "A", "value": "1"}), (node["envFrom"], [{"secretRef": {"name": "s3"}}]),
                 (stateful["replicas"], 6), (len(config["lease"]["raft"]["peers"]), 5),
                 (claim["storageClassName"], "fast"), (claim["resources"]["requests"]["storage"], "1Ti"),
                 (service["ports"], [{"name": "http", "port": 81, "targetPort": 8081}]), (service["type"], "NodePort"),
-                (config["proxy"]["passthrough"], ["/up", "/a"]), (config["backup"]["restore-if-empty"], False),
+                (config["proxy"]["passthrough"], "/a"), (config["backup"]["restore-if-empty"], False),
                 (config["backup"]["url"], "s3://bucket/$$a"), (pod["metadata"]["labels"]["team"], "shop"),
                 (objects["Ingress/notes"]["spec"]["tls"], [{"secretName": "tls", "hosts": ["*.example.com"]}]),
                 (objects["NetworkPolicy/notes"]["spec"]["ingress"][1]["from"][-1], {"namespaceSelector": {}}),
@@ -150,6 +152,28 @@ class Chart(Case):
             self.assertEqual(found, wanted)
         done = subprocess.run(["sh", "-c", "litefs() { echo $1; }\n" + migrate["command"][2]], capture_output=True)
         self.assertEqual((done.returncode, done.stdout), (3, b"a: b\nhandoff\n"))
+
+    def test_with_standby_the_node_runs_the_application_in_its_image(self):
+        directory = f"{self.top}/my $data"
+        words = ["it's $a", "\"b\" \\ ;", ""]
+        objects, config = self.render({**MOST, "app": {**MOST["app"], "standby": True, "command": ["echo"],
+                                                       "args": words, "databaseDir": directory}})
+        program, node = containers_in(objects).values()
+        migrate, application = (shlex.split(item["cmd"].replace("$$", "$")) for item in config["exec"])
+        for found, wanted in (
+                (pod_in(objects)["spec"]["containers"], [node]), (node["image"], "shop:1.10"),
+                (node["envFrom"], [{"secretRef": {"name": name}} for name in ("shop", "s3")]),
+                (node["readinessProbe"]["httpGet"], {"path": "/litefs/health", "port": 8081}),
+                (migrate, ["sh", "-c", MOST["app"]["migrate"]]), (application, ["echo", *words]),
+                ([item["if-primary"] for item in config["exec"]], [True, True]),
+                (config["files"]["dir"], directory.replace("$", "$$")),
+                (config["application"]["health-url"], "http://127.0.0.1:8080/up?deep=1")):
+            self.assertEqual(found, wanted)
+        copy = self.top / "copy"
+        for _ in range(2):
+            sandbox.command(LITEFS, *program["args"][:-1], copy)
+        self.assertEqual(sandbox.command(copy, "version"), sandbox.command(LITEFS, "version"))
+        self.assertEqual(subprocess.run([LITEFS, "version", "-copy", copy / "a"], capture_output=True).returncode, 1)
 
     def test_each_optional_part_can_be_left_out(self):
         off = dict.fromkeys(["backup", "primaryService", "networkPolicy", "podDisruptionBudget"], {"enabled": False})
@@ -170,6 +194,8 @@ class Chart(Case):
                 ({"app": {"image": {"repository": "a", "tag": 1.10}}}, "tag"), ({"replicaCount": 2}, "below voters"),
                 ({"storage": {"size": "10GB"}}, "size"), ({"fullnameOverride": "1a"}, "a letter first"),
                 ({"secret": {"clusterSecret": "a"}}, "secret.backupKey"), ({"ingress": {"enabled": True}}, "host"),
+                ({"app": {**LEAST["app"], "standby": True}}, "needs app.command"),
+                ({"app": {**LEAST["app"], "standby": True, "command": ["a"]}}, "needs app.databaseDir"),
                 ({"backup": {"credentials": {"fromSecret": False}}}, "backup.url"),
                 ({"litefs": {"config": {"data": {"dir": "/tmp"}}}}, "data.dir cannot be set")):
             done = self.helm({**LEAST, **values}, "template", "notes")

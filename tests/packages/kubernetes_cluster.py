@@ -350,7 +350,8 @@ class Pod:
             return True
         with contextlib.closing(http.client.HTTPConnection(self.address, probe["httpGet"]["port"])) as connection:
             with contextlib.suppress(OSError, http.client.HTTPException):
-                connection.request("GET", probe["httpGet"]["path"])
+                headers = {header["name"]: header["value"] for header in probe["httpGet"].get("httpHeaders", ())}
+                connection.request("GET", probe["httpGet"]["path"], headers=headers)
                 return 200 <= connection.getresponse().status < 400
         return False
 

@@ -10,6 +10,9 @@ app:
     tag: ""                             # required, unless there is a digest
     digest: ""
     pullPolicy: ""
+  # Runs the application on the primary alone, and replicates all files in databaseDir. It needs `command` and
+  # `databaseDir`, and cannot be changed after the installation. README.md says what else differs.
+  standby: false
   command: []                           # empty: the image's
   args: []
   # Listen on 127.0.0.1 only. A request that bypasses the proxy waits for no replica, and cannot write on one.

@@ -33,5 +33,5 @@ proxy:
   addr: ":8080"
   target: 127.0.0.1:8081
   db: notes.db
-  passthrough: [/healthz, /static/*]
+  passthrough: [/static/*]
   primary-redirect-timeout: 15s         # writes wait through an election

@@ -122,7 +122,10 @@ spec:
           env:
             - {name: DATABASE, value: /var/lib/litefs/db/notes.db}
           readinessProbe:               # through the proxy, as the application listens only on loopback
-            httpGet: {path: /healthz, port: 8080}
+            httpGet:
+              path: /healthz
+              port: 8080
+              httpHeaders: [{name: Litefs-Local, value: "1"}]   # this pod's application, and never the primary's
             periodSeconds: 5
             timeoutSeconds: 3
           lifecycle:

@@ -1,10 +1,12 @@
 #include "tools/cli/cli_help.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 
 #include "base/json_writer.h"
+#include "env/file.h"
 #include "litefs/litefs.h"
 #include "node/core/version.h"
 #include "tools/cli/cli_reference.h"
@@ -170,6 +172,12 @@ Result<int> help_command(CliCall& call) {
 }
 
 Result<int> version_command(CliCall& call) {
+  if (call.has("copy")) {
+    std::error_code error;
+    std::filesystem::copy_file("/proc/self/exe", call.value("copy"), std::filesystem::copy_options::overwrite_existing,
+                               error);
+    if (error) return errno_error(error.value(), "copy the program to " + call.value("copy"));
+  }
   if (call.has("json")) {
     JsonWriter json;
     json.begin_object().key("version").value(litefs_version()).key("git_commit").value(build_commit());

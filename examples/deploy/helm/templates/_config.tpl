@@ -30,13 +30,46 @@ backup:
   url: {{ .Values.backup.url | replace "$" "$$" | default "${BACKUP_URL}" | quote }}
   key-file: /etc/litefs/backup.key
   restore-if-empty: true
+  {{- if .Values.app.standby }}
+  hide-credentials: true
+  {{- end }}
   {{- include "litefs.given" (pick .Values.backup "endpoint" "region") | nindent 2 }}
 {{- end }}
 proxy:
   addr: ":{{ include "litefs.proxyPort" . }}"
   target: 127.0.0.1:{{ .Values.app.port }}
+{{- if not .Values.app.standby }}
   db: "*"
   primary-redirect-timeout: 15s
+{{- else }}
+{{- $app := .Values.app }}
+{{- $dir := $app.databaseDir | replace "$" "$$" | quote }}
+  primary-redirect-timeout: 30s
+  max-lag: {{ .Values.litefs.maxLag | default "0s" }}
+serve:
+  dir: {{ $dir }}
+files:
+  dir: {{ $dir }}
+{{- with $app.healthPath }}
+application:
+  health-url: {{ printf "http://127.0.0.1:%d%s" (int $app.port) . | replace "$" "$$" | quote }}
+{{- end }}
+exec:
+  {{- with $app.migrate }}
+  - cmd: {{ include "litefs.commandLine" (list "sh" "-c" .) }}
+    if-primary: true
+  {{- end }}
+  - cmd: {{ include "litefs.commandLine" (concat $app.command $app.args) }}
+    if-primary: true
+    restart: always
+{{- end }}
+{{- end }}
+
+{{/* A list of words as a value of `cmd`, from which the node gets each word back unchanged. */}}
+{{- define "litefs.commandLine" -}}
+{{- $words := list -}}
+{{- range . }}{{ $words = append $words (replace "'" `'"'"'` . | squote) }}{{ end -}}
+{{- join " " $words | replace "$" "$$" | toJson -}}
 {{- end }}
 
 {{/* Refuses values with which the pods would never become ready, or would keep their data off the volume. */}}
@@ -48,6 +81,12 @@ proxy:
 {{- if and .Values.backup.enabled (not .Values.backup.url) (not .Values.backup.credentials.fromSecret) -}}
 {{- fail "set backup.url, as no Secret gives BACKUP_URL" -}}
 {{- end -}}
+{{- if and .Values.app.standby (not .Values.app.command) -}}
+{{- fail "app.standby needs app.command, as the node takes the place of the image's entrypoint" -}}
+{{- end -}}
+{{- if and .Values.app.standby (hasPrefix "/var/lib/litefs/" (print (clean .Values.app.databaseDir) "/")) -}}
+{{- fail "app.standby needs app.databaseDir: the directory with the application's data, outside /var/lib/litefs" -}}
+{{- end -}}
 {{- range $section, $key := dict "data" "dir" "serve" "dir" "http" "addr" "proxy" "addr" -}}
 {{- if hasKey (get $.Values.litefs.config $section | default dict) $key -}}
 {{- fail (printf "litefs.config.%s.%s cannot be set: the pod's volumes and ports depend on it" $section $key) -}}
@@ -57,11 +96,5 @@ proxy:
 
 {{- define "litefs.config" -}}
 {{- include "litefs.checkValues" . -}}
-{{- $config := mustMergeOverwrite (include "litefs.baseConfig" . | fromYaml) (deepCopy .Values.litefs.config) -}}
-{{- with .Values.app.healthPath -}}
-{{- /* The probe asks for this pod's application, so the proxy must not send it to the primary. */ -}}
-{{- $paths := $config.proxy.passthrough | default list | toStrings -}}
-{{- $_ := set $config.proxy "passthrough" (prepend $paths (splitList "?" . | first) | uniq) -}}
-{{- end -}}
-{{- toYaml $config -}}
+{{- mustMergeOverwrite (include "litefs.baseConfig" . | fromYaml) (deepCopy .Values.litefs.config) | toYaml -}}
 {{- end }}

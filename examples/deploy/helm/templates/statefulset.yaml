@@ -2,6 +2,8 @@
 {{- $proxyPort := include "litefs.proxyPort" . }}
 {{- $app := .Values.app }}
 {{- $node := .Values.litefs }}
+{{- /* What the node's container has of the application's values. */}}
+{{- $guest := $app.standby | ternary $app (dict "env" list "envFrom" list "volumeMounts" list) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -51,21 +53,33 @@ spec:
         {{- end }}
 
       initContainers:
-        - name: litefs
+        - name: {{ $app.standby | ternary "program" "litefs" }}
           {{- include "litefs.container" (dict "key" "litefs" "values" $node "tag" .Chart.AppVersion) | nindent 10 }}
+          {{- if $app.standby }}
+          args: [version, -copy, /program/litefs]
+          volumeMounts:
+            - {name: program, mountPath: /program}
+
+      containers:
+        # The node runs in the application's image, so that it can start, freeze and end the application.
+        - name: litefs
+          {{- include "litefs.container" (dict "key" "app" "values" $app "tag" "") | nindent 10 }}
+          command: [/usr/local/bin/litefs, serve, -config, /etc/litefs.yml]
+          {{- else }}
           args: [serve]
           restartPolicy: Always         # a sidecar: it starts before the other containers, and stops after them
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            {{- with $node.env }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- with concat $node.env $guest.env }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- $sources := $guest.envFrom }}
           {{- if and .Values.backup.enabled .Values.backup.credentials.fromSecret }}
-          envFrom:
-            - secretRef:
-                name: {{ include "litefs.bucketSecret" . | quote }}
+          {{- $sources = append $sources (dict "secretRef" (dict "name" (include "litefs.bucketSecret" .))) }}
           {{- end }}
+          {{- include "litefs.given" (dict "envFrom" $sources) | nindent 10 }}
           ports:
             - {name: http, containerPort: {{ $proxyPort }}}
             - {name: litefs, containerPort: 20202}
@@ -75,7 +89,11 @@ spec:
             periodSeconds: 2
             failureThreshold: 1800      # an hour, for a restore or a first copy
           readinessProbe:               # a rollout goes on only when this node follows the primary
+            {{- if $app.standby }}
+            httpGet: {path: /litefs/health, port: {{ $proxyPort }}}     # or leads, with its application up
+            {{- else }}
             httpGet: {path: "/readyz{{ with $node.maxLag }}?max-lag={{ . }}{{ end }}", port: 20202}
+            {{- end }}
             periodSeconds: 5
             timeoutSeconds: 3
           livenessProbe:
@@ -83,19 +101,29 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
+            {{- if $app.standby }}
+            preStop:                    # until the Services have stopped sending requests here
+              sleep: {seconds: 5}
+            {{- else }}
             preStop:                    # runs at once, so writes go on elsewhere while the application stops
               exec:
                 command: [litefs, handoff, -if-primary]
+            {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/litefs}
+            {{- if $app.standby }}
+            - {name: data, mountPath: {{ quote $app.databaseDir }}, subPath: app}
+            - {name: program, mountPath: /usr/local/bin/litefs, subPath: litefs, readOnly: true}
+            {{- end }}
             - {name: config, mountPath: /etc/litefs.yml, subPath: litefs.yml, readOnly: true}
             - {name: keys, mountPath: /etc/litefs, readOnly: true}
             {{- if .Values.primaryService.enabled }}
             - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- end }}
             - {name: litefs-tmp, mountPath: /tmp}
-            {{- with $node.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- with concat $node.volumeMounts $guest.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
 
+      {{- if not $app.standby }}
         {{- if $app.migrate }}
         # A migration may make the node the primary. The role is then given away, because no application takes writes
         # here yet, and none will if the migration has failed. The brackets keep an `exit` from skipping that.
@@ -128,7 +156,10 @@ spec:
           {{- include "litefs.given" (pick $app "command" "args" "env" "envFrom") | nindent 10 }}
           {{- with $app.healthPath }}
           readinessProbe:               # through the proxy, as the application listens only on loopback
-            httpGet: {path: {{ quote . }}, port: {{ $proxyPort }}}
+            httpGet:
+              path: {{ quote . }}
+              port: {{ $proxyPort }}
+              httpHeaders: [{name: Litefs-Local, value: "1"}]   # this pod's application, and never the primary's
             periodSeconds: 5
             timeoutSeconds: 3
           {{- end }}
@@ -139,6 +170,7 @@ spec:
             - {name: data, mountPath: {{ quote $app.databaseDir }}, subPath: db}
             - {name: app-tmp, mountPath: /tmp}
             {{- with $app.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      {{- end }}
 
       volumes:
         - name: config
@@ -158,7 +190,7 @@ spec:
                   items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]
         {{- end }}
         - {name: litefs-tmp, emptyDir: {}}
-        - {name: app-tmp, emptyDir: {}}
+        - {name: {{ $app.standby | ternary "program" "app-tmp" }}, emptyDir: {}}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
 
   volumeClaimTemplates:

@@ -24,7 +24,7 @@ CliCommand version_entry() {
           .summary = "print the version",
           .forms = {""},
           .about = R"(Prints the version.)",
-          .terms = {kJsonFlag},
+          .terms = {{"-copy FILE", "also copy this program to FILE, as from an image without cp"}, kJsonFlag},
           .takes = CliCommand::Takes::kNothing,
           .run = version_command};
 }
