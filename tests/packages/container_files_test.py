@@ -1,4 +1,4 @@
-"""The files of examples/deploy/{docker,single,fly} are valid and secure, and agree with each other and their guides.
+"""The files of examples/deploy/{docker,stock-image,single,fly} are valid and secure, and agree with their guides.
 
 It starts no node. LITEFS_BIN names the program.
 """
@@ -25,6 +25,9 @@ SECRETS = {**STORE, "LITEFS_SECRET": secrets.token_hex(32)}
 VARIABLES = {
     "single": {**STORE, "BACKUP_URL": "s3://bucket/notes"},
     "docker": {**SECRETS, "BACKUP_URL": "s3://bucket/notes", "HOSTNAME": "node1"},
+    "stock-image": {**SECRETS, "BACKUP_URL": "s3://bucket/notes", "APP_COMMAND": "sleep 1h", "APP_PORT": "80",
+                    "APP_DIR": "/var/lib/app", "MACHINE": "db1", "CLUSTER_ID": secrets.token_hex(8),
+                    "PEERS": "http://db1:20202,http://db2:20202,http://db3:20202"},
     "fly": {**SECRETS, "BUCKET_NAME": "bucket", "FLY_APP_NAME": "notes", "FLY_MACHINE_ID": "e1", "FLY_REGION": "ams",
             "PRIMARY_REGION": "ams", "FLY_CONSUL_URL": f"https://:token@{ADDRESS}/notes/",
             "BACKUP_PATH_STYLE": "true"}}

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from built_files import image_archive
 from image_root import Container, Image
-from stand_ins import Network, build, run_by, volume
+from stand_ins import Network, build, find_compose, run_by, volume
 from support import leases
 from support.case import Case, main
 from support.minio import Minio
@@ -27,14 +27,6 @@ from support.node import TOP, request, until
 
 DEPLOY = TOP / "examples/deploy"
 FOR_A_MOUNT = "user: 65532:65532\n"
-
-
-def find_compose():
-    program = Path(os.environ.get("LITEFS_COMPOSE", TOP / "build/compose/bin/docker-compose"))
-    if not program.exists() and shutil.which("micromamba"):
-        subprocess.run(["micromamba", "create", "-q", "-y", "-p", TOP / "build/compose", "--override-channels",
-                        "-c", "conda-forge", "docker-compose"])
-    return program if program.exists() else None
 
 
 def find_consul():

@@ -25,5 +25,7 @@ if has_coordinators
     kwargs: packaged_settings + {'env': python_env + ['LITEFS_TEST_LIMIT_S=1500']})
 endif
 
+test('stock-image', python, args: files('stock_image_test.py'), env: python_env, suite: ['slow', 'full'],
+  timeout: 2 * test_seconds)
 test('container-files', python, args: files('container_files_test.py'), kwargs: web_settings)
 test('helm-chart', python, args: files('helm_chart_test.py'), kwargs: web_settings)

@@ -12,11 +12,20 @@ import shutil
 import socket
 import subprocess
 import threading
+from pathlib import Path
 
 from support.node import TOP, watched
 from support.sandbox import command
 
 VERSION = re.search(r"^ *version: '(.*)'", (TOP / "meson.build").read_text(), re.MULTILINE)[1]
+
+
+def find_compose():
+    program = Path(os.environ.get("LITEFS_COMPOSE", TOP / "build/compose/bin/docker-compose"))
+    if not program.exists() and shutil.which("micromamba"):
+        subprocess.run(["micromamba", "create", "-q", "-y", "-p", TOP / "build/compose", "--override-channels",
+                        "-c", "conda-forge", "docker-compose"])
+    return program if program.exists() else None
 
 
 def volume(path, owner=65532):
