@@ -239,7 +239,8 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
   }
   // A node that has stopped hears of no other primary than the one that it knows.
   const bool none_will_come = parts_.stage == ProxyStage::kClosed &&
-                              (parts_.node.role() == NodeRole::kPrimary || parts_.node.primary_url().empty());
+                              (parts_.node.role() == NodeRole::kPrimary || parts_.node.primary_url().empty() ||
+                               now_ms - parts_.stage_since_ms >= kClosedWaitMs);
   if (awaited == Awaited::kPrimary && (waited_ms >= options.primary_wait_ms || none_will_come)) {
     return fail(503, "Proxy error: no primary available", last_failure_.empty() ? "none is known" : last_failure_);
   }
@@ -628,7 +629,13 @@ void Passage::look_for_thaw() {
     return output_failed(thaw_->why);
   }
   if (application.is_suspended || !stamp.is_primary) return thaw_->timer->start(kLookEveryMs);
-  sent_.stamp = stamp;
+  await_term(stamp);
+}
+
+// The request has begun when it has, whichever term confirms it.
+void Passage::await_term(OutputGate::Stamp now) {
+  now.wall_ms = sent_.stamp->wall_ms;
+  sent_.stamp = now;
   await_output(thaw_->last_part);
 }
 
@@ -649,8 +656,7 @@ void Passage::look_for_end_of_term() {
   if (has_ended || is_later_term || is_overdue || parts_.stage != ProxyStage::kServing)
     return output_failed(thaw_->why);
   if (!now.is_primary || !node.commits().has_lease()) return thaw_->timer->start(kLookEveryMs);
-  sent_.stamp = now;  // the handoff has been taken back
-  await_output(thaw_->last_part);
+  await_term(now);  // the handoff has been taken back
 }
 
 // Changes to files that the term has not stored are now a replica's, and count as such.

@@ -73,6 +73,7 @@ struct ProxyParts {
   size_t in_application = 0;  // requests that it has got, and whose responses will end
   size_t unanswered = 0;      // of those, the ones whose responses have not begun
   ProxyStage stage = ProxyStage::kServing;
+  int64_t stage_since_ms = 0;
 };
 
 // A request that the application has got. A stop waits for it, and for a write's ticket a handoff does too.
@@ -124,6 +125,8 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr int64_t kWatchResponseEveryMs = 500;
   // A primary that has handed off has ended its application before. Only its last words may come.
   static constexpr int64_t kFormerActiveWaitMs = 3000;
+  // For so long a node that has stopped tries its last primary, which may still be taking over.
+  static constexpr int64_t kClosedWaitMs = 5000;
   // Not every application answers "Expect: 100-continue".
   static constexpr int64_t kContinueWaitMs = 500;
   // After so long without an answer from the primary, the connection may be dead.
@@ -167,6 +170,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void strays_checked(StrayFiles::Change change);
   bool awaits_thaw(uint64_t number, const Error& why);
   void look_for_thaw();
+  void await_term(OutputGate::Stamp now);
   bool may_outlast_term() const;
   void look_for_end_of_term();
   void go_on_as_replica(OutputGate::Stamp now);

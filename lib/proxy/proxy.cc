@@ -116,6 +116,7 @@ void LoopProxy::enter(ProxyStage stage) {
   if (stage == ProxyStage::kClosed) node_.share_port(kProxyPreface, nullptr);
   loop_->post([this, stage] {
     parts_->stage = stage;
+    parts_->stage_since_ms = loop_->now_ms();
     parts_->pool.drop(parts_->application);  // an application may wait for its idle connections before it ends
     for_clients_->drain();
     if (stage == ProxyStage::kClosed) listener_.reset();

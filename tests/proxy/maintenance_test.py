@@ -101,6 +101,14 @@ class Requests(Watched):
         self.assertEqual(request.result().status, 502)
         primary.process.send_signal(signal.SIGCONT)
 
+    def test_a_request_for_a_dead_primary_does_not_hold_up_a_stop(self):
+        primary, replica = self.proxied(2)
+        primary.kill()
+        request = later(ask, replica, "/", "POST")
+        replica.until_logged("waits for a primary")
+        replica.stop()
+        self.assertEqual(request.result().status, 503)
+
 
 class Standbys(Watched):
     def until_status_has(self, node, text):
