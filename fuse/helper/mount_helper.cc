@@ -7,16 +7,13 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <csignal>
 #include <cstring>
 
 #include "env/capabilities.h"
 #include "env/file.h"
-#include "env/quiet_signals.h"
 #include "fuse/kernel/protocol.h"
 
 namespace litefs {
@@ -92,16 +89,14 @@ class MountHelper::Process {
   Process(const char* name, const std::array<dev_t, 2>& devices) : name_(name), devices_(devices) {}
 
   // `above` is the mount point's directory: nobody can lead the process elsewhere by changing the path to it.
-  [[noreturn]] void run(int socket, int above) const {
-    setsid();
-    prctl(PR_SET_NAME, "litefs-helper");
+  void run(int socket, int above) const {
+    ChildProcess::detach("litefs-helper");
     // Else the user's processes could read the node's secrets in this copy of its memory.
     prctl(PR_SET_DUMPABLE, 0);
-    if (fchdir(above) == 0 && dup2(socket, STDIN_FILENO) == STDIN_FILENO && close_range(1, ~0U, 0) == 0 &&
+    if (fchdir(above) == 0 && ChildProcess::keep_only({socket}) &&
         keep_thread_capabilities(capability_bit(CAP_SYS_ADMIN))) {
       for (bool goes_on = Message().send(STDIN_FILENO); goes_on;) goes_on = serve_one();
     }
-    for (;;) syscall(SYS_exit_group, 0);
   }
 
  private:
@@ -162,21 +157,13 @@ Result<std::unique_ptr<MountHelper>> MountHelper::start(const std::string& path,
     }
   }
   const std::string name = path.substr(path.rfind('/') + 1);
-  const QuietSignals quiet;
-  // Without a signal at its end, so that nobody who waits for any child takes it for a command of `exec`.
-  const long process = syscall(SYS_clone, 0, nullptr, nullptr, nullptr, nullptr);
-  if (process < 0) return errno_error(errno, kWhat);
-  if (process == 0) Process(name.c_str(), devices).run(its.get(), above.get());
+  const auto serve = [&] { Process(name.c_str(), devices).run(its.get(), above.get()); };
+  ChildProcess process = TRY(ChildProcess::clone(kWhat, 0, serve));
   its.reset();
-  std::unique_ptr<MountHelper> helper(new MountHelper(std::move(ours), static_cast<pid_t>(process), std::move(lost)));
+  std::unique_ptr<MountHelper> helper(new MountHelper(std::move(ours), std::move(process), std::move(lost)));
   // Until it says so it has copies of the node's descriptors, and with them the node's locks.
   if (!Message().receive(helper->socket_.get())) return errno_error(errno, kWhat);
   return helper;
-}
-
-MountHelper::~MountHelper() {
-  kill(process_, SIGKILL);
-  waitpid(process_, nullptr, __WALL);
 }
 
 int MountHelper::register_backing(int device, int file) {

@@ -20,6 +20,7 @@
 
 #include "base/mutex.h"
 #include "base/result.h"
+#include "env/child_process.h"
 #include "env/descriptor.h"
 #include "fuse/kernel/device.h"
 
@@ -31,7 +32,7 @@ class MountHelper final : public PrivilegedCalls {
   // `lost` is called once, by the first request that finds the process gone.
   static Result<std::unique_ptr<MountHelper>> start(const std::string& path, const std::array<dev_t, 2>& devices,
                                                     std::function<void()> lost);
-  ~MountHelper() override;
+  ~MountHelper() override { process_.kill(); }
   MountHelper(const MountHelper&) = delete;
   MountHelper& operator=(const MountHelper&) = delete;
 
@@ -44,13 +45,13 @@ class MountHelper final : public PrivilegedCalls {
   struct Message;
   class Process;
 
-  MountHelper(Descriptor socket, pid_t process, std::function<void()> lost)
-      : socket_(std::move(socket)), process_(process), lost_(std::move(lost)) {}
+  MountHelper(Descriptor socket, ChildProcess process, std::function<void()> lost)
+      : socket_(std::move(socket)), process_(std::move(process)), lost_(std::move(lost)) {}
   int ask(Message request);
   int exchange(Message& request) REQUIRES(mutex_);
 
   const Descriptor socket_;
-  const pid_t process_;
+  const ChildProcess process_;
   const std::function<void()> lost_;
   std::atomic<bool> is_lost_{false};
   Mutex mutex_;  // a leaf; held for a request, which waits for nothing of the node

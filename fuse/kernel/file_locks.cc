@@ -14,6 +14,7 @@
 
 #include "env/descriptor.h"
 #include "env/lock_table.h"
+#include "env/process.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -54,29 +55,16 @@ bool is_same_process(pid_t thread, pid_t other) {
   return access(("/proc/" + std::to_string(thread) + "/task/" + std::to_string(other)).c_str(), F_OK) == 0;
 }
 
-namespace {
-
-// "4711 (name) S …": a word behind the name, counted from 1. Nothing: there is no such thread any more.
-std::optional<unsigned long> stat_number(pid_t thread, int word_number) {
-  std::ifstream stat("/proc/" + std::to_string(thread) + "/stat");
-  std::string line, word;
-  if (!std::getline(stat, line)) return std::nullopt;
-  std::istringstream words(line.substr(line.rfind(')') + 1));
-  for (int i = 0; i < word_number; ++i) words >> word;
-  return std::strtoul(word.c_str(), nullptr, 10);
-}
-
-}  // namespace
-
 bool is_ending(pid_t thread) {
-  constexpr unsigned long kExiting = 4;  // PF_EXITING
-  constexpr int kFlagsWord = 7;
-  return (stat_number(thread, kFlagsWord).value_or(kExiting) & kExiting) != 0;
+  constexpr int64_t kExiting = 4;  // PF_EXITING
+  const ProcessStat stat = process_stat("/proc/" + std::to_string(thread));
+  return stat.pid < 0 || (stat.flags & kExiting) != 0;
 }
 
 bool is_failing(pid_t thread) {
-  constexpr int kExitCodeWord = 50;
-  return is_ending(thread) && stat_number(thread, kExitCodeWord).value_or(1) != 0;
+  if (!is_ending(thread)) return false;
+  const ProcessStat stat = process_stat("/proc/" + std::to_string(thread));
+  return stat.pid < 0 || stat.exit_status != 0;
 }
 
 // The kernel gives its table of all locks a page at a time, and goes on by the number of an entry. Where any lock of

@@ -1,11 +1,8 @@
 #include "fuse/kernel/fusermount.h"
 
 #include <fcntl.h>
-#include <poll.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,57 +11,31 @@
 #include <cstring>
 #include <vector>
 
+#include "env/child_process.h"
 #include "env/file.h"
 
 namespace litefs {
 namespace {
 
-constexpr int kFusermountMaxMs = 30'000;
+constexpr std::chrono::seconds kFusermountMax{30};
 constexpr size_t kFusermountTextMax = 1024;
-constexpr int kFusermountSocket = 3;
-
-Result<pid_t> spawn_fusermount(std::vector<std::string> words, int output, int socket) {
-  std::vector<char*> argv;
-  argv.reserve(words.size() + 1);
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  std::string variable = "_FUSE_COMMFD=" + std::to_string(kFusermountSocket);
-  char* environment[] = {variable.data(), nullptr};
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
-  if (socket >= 0) posix_spawn_file_actions_adddup2(&actions, socket, kFusermountSocket);
-  pid_t process = 0;
-  const int error = posix_spawnp(&process, argv[0], &actions, nullptr, argv.data(), environment);
-  posix_spawn_file_actions_destroy(&actions);
-  if (error == 0) return process;
-  return Error(ErrorCode::kUnavailable, error == ENOENT ? "fusermount3 is not installed (it is in the package fuse3)"
-                                                        : "running fusermount3: " + errno_text(error));
-}
 
 // `socket`: where the program sends the device; -1: nowhere.
 Status run_fusermount(std::vector<std::string> words, int socket) {
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return errno_error(errno, "making a pipe for fusermount3");
-  const Descriptor said(ends[0]);
-  Descriptor output(ends[1]);
-  const pid_t process = TRY(spawn_fusermount(std::move(words), output.get(), socket));
-  output.reset();
-  std::string text;
-  for (;;) {
-    pollfd wait = {said.get(), POLLIN, 0};
-    if (poll(&wait, 1, kFusermountMaxMs) == 0) return Error(ErrorCode::kUnavailable, "fusermount3 does not end");
-    char piece[256];
-    const ssize_t count = read(said.get(), piece, sizeof piece);
-    if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) break;
-    if (text.size() < kFusermountTextMax) text.append(piece, static_cast<size_t>(count));
-  }
-  // Somebody who waits for any child may have taken the status. The program says why whenever it fails.
-  int status = text.empty() ? 0 : 1;
-  while (waitpid(process, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (status == 0) return {};
+  const auto ran =
+      ChildProcess::run("running fusermount3",
+                        {.words = std::move(words),
+                         .descriptors = {ChildProcess::kSame, ChildProcess::kSame, ChildProcess::kOutput, socket},
+                         .environment = std::vector<std::string>{"_FUSE_COMMFD=3"},
+                         .has_own_group = false,
+                         .keeps_blocked_signals = true},
+                        {.time_max = kFusermountMax, .output_bytes_max = kFusermountTextMax});
+  if (!ran.ok() && ran.error().system_error() == ENOENT)
+    return Error(ErrorCode::kUnavailable, "fusermount3 is not installed (it is in the package fuse3)");
+  if (!ran.ok()) return Error(ErrorCode::kUnavailable, ran.error().message());
+  auto [code, text] = ran.value();
+  if (!code) return Error(ErrorCode::kUnavailable, "fusermount3 does not end");
+  if (code == 0 || (code == -1 && text.empty())) return {};  // the program says why whenever it fails
   while (text.ends_with('\n')) text.pop_back();
   std::replace(text.begin(), text.end(), '\n', ' ');
   return Error(ErrorCode::kUnavailable, text.empty() ? "fusermount3 has failed" : text);

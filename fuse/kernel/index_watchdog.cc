@@ -4,16 +4,13 @@
 #include <poll.h>
 #include <sched.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <cerrno>
 #include <climits>
 #include <new>
-#include <thread>
 
 #include "env/capabilities.h"
 #include "env/dead_mounts.h"
@@ -45,9 +42,8 @@ bool invalidate_index(int index, int zeros) {
   return zero_cached_bytes(index, zeros, kWalIndexValidityBytes) && has_no_writer;
 }
 
-[[noreturn]] void run_watchdog(int lifeline, int zeros, const WatchdogMemory& memory) {
-  setsid();
-  prctl(PR_SET_NAME, "litefs-watchdog");
+void run_watchdog(int lifeline, int zeros, const WatchdogMemory& memory) {
+  ChildProcess::detach("litefs-watchdog");
   if (geteuid() != 0) keep_thread_capabilities(0);  // a node that has become its user has some for its start
   pollfd node = {lifeline, POLLIN, 0};
   while (poll(&node, 1, -1) <= 0) {
@@ -66,7 +62,6 @@ bool invalidate_index(int index, int zeros) {
   }
   // Else the next node has to do it again.
   if (is_done) static_cast<void>(syscall(SYS_truncate, memory.marker, 1));
-  for (;;) syscall(SYS_exit_group, 0);
 }
 
 }  // namespace
@@ -78,11 +73,8 @@ Result<std::unique_ptr<IndexWatchdog>> IndexWatchdog::start(int lifeline) {
   void* shared = mmap(nullptr, sizeof(WatchdogMemory), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED) return errno_error(errno, "sharing memory with the mount's watchdog");
   std::unique_ptr<IndexWatchdog> watchdog(new IndexWatchdog(new (shared) WatchdogMemory()));
-  // Without a signal at its end, so that nobody who waits for any child takes it for a command of `exec`.
-  const long process = syscall(SYS_clone, CLONE_FILES, nullptr, nullptr, nullptr, nullptr);
-  if (process < 0) return errno_error(errno, "starting the mount's watchdog process");
-  if (process == 0) run_watchdog(lifeline, zeros, *watchdog->memory_);
-  watchdog->process_ = static_cast<pid_t>(process);
+  const auto watch = [&] { run_watchdog(lifeline, zeros, *watchdog->memory_); };
+  watchdog->process_ = TRY(ChildProcess::clone("starting the mount's watchdog process", CLONE_FILES, watch));
   return watchdog;
 }
 
@@ -95,10 +87,7 @@ void IndexWatchdog::watch(int descriptor) {
 void IndexWatchdog::set_marker(const std::string& path) { path.copy(memory_->marker, sizeof memory_->marker - 1); }
 
 void IndexWatchdog::wait(Deadline deadline) {
-  while (process_ != 0 && std::chrono::steady_clock::now() < deadline) {
-    if (waitpid(process_, nullptr, WNOHANG | __WALL) != 0) process_ = 0;
-    if (process_ != 0) std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
+  process_.wait(std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now()));
 }
 
 }  // namespace litefs

@@ -11,12 +11,12 @@
 #pragma once
 
 #include <fcntl.h>
-#include <sys/types.h>
 
 #include <memory>
 #include <string>
 
 #include "base/result.h"
+#include "env/child_process.h"
 #include "fuse/kernel/quiet_thread.h"
 
 namespace litefs {
@@ -45,7 +45,7 @@ class IndexWatchdog {
   explicit IndexWatchdog(WatchdogMemory* memory) : memory_(memory) {}
 
   WatchdogMemory* memory_;  // both processes share it
-  pid_t process_ = 0;
+  ChildProcess process_;
 };
 
 }  // namespace litefs

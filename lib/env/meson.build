@@ -1,6 +1,7 @@
 env_sources = files(
   'beneath.cc',
   'birth_time.cc',
+  'child_process.cc',
   'clock_posix.cc',
   'data_layout.cc',
   'dead_mounts.cc',

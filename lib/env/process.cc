@@ -307,14 +307,20 @@ Result<bool> has_exclusive_lock_in(int descriptor, pid_t process, off_t start, o
 
 }  // namespace
 
+// "PID (NAME) STATE ...", where NAME may hold any character. The fields are numbered as in proc(5).
+ProcessStat process_stat(const std::string& directory) {
+  std::string text;
+  std::getline(std::ifstream(directory + "/stat"), text, '\0');
+  std::istringstream rest(text.substr(text.rfind(')') + 1));
+  char state = 0;
+  if (!(rest >> state)) return {};
+  int64_t field[53] = {0, std::strtoll(text.c_str(), nullptr, 10)};
+  for (size_t i = 4; i < std::size(field) && rest >> text; ++i) field[i] = std::strtoll(text.c_str(), nullptr, 10);
+  return {state, field[1], field[4], field[6], field[9], field[52], field[11], field[22]};
+}
+
 bool descends_from(int pid, int ancestor) {
-  while (pid > 0 && pid != ancestor) {
-    std::ifstream status("/proc/" + std::to_string(pid) + "/status");
-    pid = 0;
-    for (std::string line; std::getline(status, line);) {
-      if (line.starts_with("PPid:")) pid = std::atoi(line.c_str() + sizeof "PPid");
-    }
-  }
+  while (pid > 0 && pid != ancestor) pid = static_cast<int>(process_stat("/proc/" + std::to_string(pid)).parent);
   return pid == ancestor;
 }
 

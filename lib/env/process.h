@@ -42,6 +42,16 @@ int process_id();
 // The machine's name; "localhost" where it has none.
 std::string machine_hostname();
 
+// What the file `stat` of a process or thread says. One that is gone has these values.
+struct ProcessStat {
+  char state = 'X';
+  int64_t pid = -1, parent = -1, session = -1, flags = 0, exit_status = 0;
+  int64_t faults_of_children = 0;  // of those that have ended
+  int64_t start_ticks = -1;        // since the boot. Some sandboxes give 0
+};
+// `directory` lies under /proc.
+ProcessStat process_stat(const std::string& directory);
+
 struct ProcessName {
   int pid = 0;
   std::string command;  // as in /proc/PID/comm

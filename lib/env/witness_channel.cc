@@ -2,9 +2,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/eventfd.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -19,19 +17,14 @@ namespace {
 constexpr const char* kStartsWitness = "start the node's witness";
 constexpr int kWitnessAnswerMaxMs = 30'000;
 // For a dismissed witness to end.
-constexpr int kWitnessEndMaxMs = 1000;
+constexpr std::chrono::seconds kWitnessEndMax{1};
 
-Result<pid_t> spawn_witness(const std::string& program, const WitnessChannel::Ends& ends) {
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  int error = posix_spawn_file_actions_adddup2(&actions, ends.channel, STDIN_FILENO);
-  if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, ends.dismissal, kWitnessDismissal);
-  const char* words[] = {program.c_str(), kWitnessWord, nullptr};
-  pid_t pid = 0;
-  if (error == 0) error = posix_spawnp(&pid, program.c_str(), &actions, nullptr, const_cast<char**>(words), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  if (error != 0) return errno_error(error, std::string(kStartsWitness) + " " + program);
-  return pid;
+Result<ChildProcess> spawn_witness(const std::string& program, const WitnessChannel::Ends& ends) {
+  return ChildProcess::spawn(std::string(kStartsWitness) + " " + program,
+                             {.words = {program, kWitnessWord},
+                              .descriptors = {ends.channel, ChildProcess::kSame, ChildProcess::kSame, ends.dismissal},
+                              .has_own_group = false,
+                              .keeps_blocked_signals = true});
 }
 
 }  // namespace
@@ -47,7 +40,7 @@ Result<std::unique_ptr<WitnessChannel>> WitnessChannel::open(const Start& start)
   const Descriptor others_dismissal(fcntl(dismissal.get(), F_DUPFD_CLOEXEC, kWitnessDismissal + 1));
   if (!others_dismissal.valid()) return errno_error(errno, kStartsWitness);
   std::unique_ptr<WitnessChannel> self(new WitnessChannel(std::move(own), std::move(dismissal)));
-  self->pid_ = TRY(start({other.get(), others_dismissal.get()}));
+  self->process_ = TRY(start({other.get(), others_dismissal.get()}));
   return self;
 }
 
@@ -65,10 +58,9 @@ Result<std::unique_ptr<WitnessChannel>> WitnessChannel::spawn(const std::string&
 }
 
 WitnessChannel::~WitnessChannel() {
-  if (pid_ == 0) return;
+  if (process_.pid() == 0) return;
   dismiss();
-  pollfd end{channel_.get(), 0, 0};
-  if (poll(&end, 1, kWitnessEndMaxMs) > 0) waitpid(pid_, nullptr, 0);
+  process_.wait(kWitnessEndMax);
 }
 
 Status WitnessChannel::send(const std::string& text, const int* socket) {

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <sys/socket.h>
-#include <sys/types.h>
 
 #include <functional>
 #include <memory>
@@ -15,6 +14,7 @@
 #include <utility>
 
 #include "base/result.h"
+#include "env/child_process.h"
 #include "env/owned_descriptor.h"
 
 namespace litefs {
@@ -47,7 +47,7 @@ class WitnessChannel {
     int channel;
     int dismissal;
   };
-  using Start = std::function<Result<pid_t>(const Ends& ends)>;
+  using Start = std::function<Result<ChildProcess>(const Ends& ends)>;
 
   static Result<std::unique_ptr<WitnessChannel>> open(const Start& start);
   // Starts `program`, which is looked for in PATH unless it has a slash. Sends the greeting, and waits for the answer.
@@ -67,7 +67,7 @@ class WitnessChannel {
 
   const OwnedDescriptor channel_;
   const OwnedDescriptor dismissal_;
-  pid_t pid_ = 0;
+  ChildProcess process_;
   bool is_dismissed_ = false;
 };
 

@@ -1,11 +1,8 @@
 #include "files/keeper_process.h"
 
-#include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -109,7 +106,7 @@ class KeeperLoop {
 }  // namespace
 
 Status run_keeper(Application& application) {
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  ChildProcess::signal_at_parents_end(SIGKILL);
   prctl(PR_SET_NAME, "litefs-keeper");
   static_cast<void>(signal(SIGIO, SIG_IGN));  // it would come if a lease were broken (mirror.cc)
   Bytes packet(kKeeperPacketBytesMax);
@@ -144,29 +141,12 @@ Result<std::shared_ptr<KeeperProcess>> KeeperProcess::start(const KeeperSettings
   const Descriptor its_end(ends[1]);
   const Bytes packet = settings.encode();
   if (::send(ends[0], packet.data(), packet.size(), MSG_DONTWAIT) < 0) return errno_error(errno, what);
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  // Copies above the targets, so that no dup2() overwrites the source of another.
-  std::vector<Descriptor> sources;
-  int error = 0;
-  for (const auto& [source, target] :
-       {std::pair(ends[1], kKeeperSocket), std::pair(keeper->queue_->inotify(), kKeeperInotify),
-        std::pair(keeper->queue_->memory(), kKeeperMemory)}) {
-    sources.emplace_back(fcntl(source, F_DUPFD_CLOEXEC, kKeeperMemory + 1));
-    if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, sources.back().get(), target);
-  }
-  // In a process group of its own it is not taken for a part of the application (tools/daemon/process_group.h). It
-  // keeps the node's blocked signals, and so outlasts a SIGTERM to the whole service.
-  posix_spawnattr_t group;
-  posix_spawnattr_init(&group);
-  if (error == 0) error = posix_spawnattr_setflags(&group, POSIX_SPAWN_SETPGROUP);
-  const char* argv[] = {"litefs", kKeeperWord, nullptr};
-  pid_t pid = 0;
-  if (error == 0) error = posix_spawn(&pid, "/proc/self/exe", &actions, &group, const_cast<char**>(argv), environ);
-  posix_spawnattr_destroy(&group);
-  posix_spawn_file_actions_destroy(&actions);
-  if (error != 0) return errno_error(error, what);
-  keeper->pid_ = pid;
+  // With the node's blocked signals it outlasts a SIGTERM to the whole service.
+  ChildProcess::Program program{
+      .words = {"litefs", kKeeperWord}, .path = "/proc/self/exe", .keeps_blocked_signals = true};
+  program.descriptors.assign(kKeeperSocket, ChildProcess::kSame);
+  program.descriptors.insert(program.descriptors.end(), {ends[1], keeper->queue_->inotify(), keeper->queue_->memory()});
+  keeper->process_ = TRY(ChildProcess::spawn(what, program));
   return keeper;
 }
 
@@ -188,17 +168,6 @@ void KeeperProcess::stop() {
     while (steady_ms() < until_ms && receive(kBusyPauseMs).ok()) continue;
   }
   kill();
-}
-
-// The supervisor of exec may have taken the exit status, and the number is another process's then. A keeper that hangs
-// in the kernel must not hold up the node.
-void KeeperProcess::kill() {
-  const pid_t pid = std::exchange(pid_, 0);
-  const int64_t until_ms = steady_ms() + kKeeperStopMaxMs;
-  while (pid != 0 && waitpid(pid, nullptr, WNOHANG) == 0 && steady_ms() < until_ms) {
-    ::kill(pid, SIGKILL);
-    poll(nullptr, 0, 1);
-  }
 }
 
 }  // namespace litefs

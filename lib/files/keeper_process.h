@@ -7,11 +7,10 @@
 // send() and queue() by any thread; the rest by the same one.
 #pragma once
 
-#include <sys/types.h>
-
 #include <memory>
 #include <optional>
 
+#include "env/child_process.h"
 #include "files/application.h"
 #include "files/event_queue.h"
 #include "files/keeper_protocol.h"
@@ -33,14 +32,14 @@ class KeeperProcess : public std::enable_shared_from_this<KeeperProcess> {
   Result<std::optional<KeeperReport>> receive(int timeout_ms);
   // Gives the keeper a moment to sync the directories, and then kills it.
   void stop();
-  void kill();
+  void kill() { process_.kill(); }
 
  private:
   KeeperProcess() = default;
 
   std::unique_ptr<EventQueue> queue_;
   Descriptor socket_;
-  pid_t pid_ = 0;
+  ChildProcess process_;
   Bytes packet_ = Bytes(kKeeperPacketBytesMax);
 };
 

@@ -119,14 +119,17 @@ class Run {
   std::atomic<bool> ended_ = false;
 };
 
+int supervise_script(const std::string& script, const ChildSettings& settings = {}) {
+  const std::vector<ExecCommand> commands = {{.argv = {"sh", "-c", script}}};
+  const Supervision supervision{.commands = commands, .node_failed = nullptr, .child = settings};
+  return supervise(supervision, *Signals::create().value(), Log(null_log_sink())).value();
+}
+
 // A command, run by a process of its own that is then killed.
 void run_in_killed_litefs(const std::string& script, const ReadyPipe& ready) {
   pid_t litefs = fork();
   REQUIRE(litefs >= 0);
-  if (litefs == 0) {
-    if (!ChildProcess::start({"sh", "-c", script}).ok()) _exit(1);
-    for (;;) pause();
-  }
+  if (litefs == 0) _exit(supervise_script(script));
   ready.wait();
   CHECK(kill(litefs, SIGKILL) == 0);
   CHECK(waitpid(litefs, nullptr, 0) == litefs);
@@ -148,8 +151,7 @@ TEST_CASE("a command has the limit of open files that litefs was started with") 
   rlimit before = open_files_limit().value();
   rlimit lower{77, before.rlim_max};
   test::TempDir dir;
-  auto child = ChildProcess::start({"sh", "-c", "ulimit -n > " + dir.file("limit")}, {.descriptors = lower}).value();
-  CHECK(waitpid(child->pid(), nullptr, 0) == child->pid());
+  CHECK(supervise_script("ulimit -n > " + dir.file("limit"), {.descriptors = lower}) == 0);
   std::ifstream in(dir.file("limit"));
   std::string limit;
   in >> limit;

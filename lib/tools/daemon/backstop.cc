@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <climits>
 #include <csignal>
 #include <string>
 #include <utility>
@@ -16,27 +15,19 @@
 namespace litefs {
 namespace {
 
-// A guard has a dozen descriptors.
-constexpr int kGuardDescriptorsMax = 1024;
-
 Descriptor open_pipe_writer(int pipe) {
   return Descriptor(open(("/proc/self/fd/" + std::to_string(pipe)).c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC));
 }
 
 // In the child of fork(). It keeps no descriptor of the guard's, as other processes wait for those to close.
-[[noreturn]] void be_backstop(int deadlines, int writer, int64_t until_ms) {
-  dup2(deadlines, STDIN_FILENO);
-  dup2(writer, STDOUT_FILENO);
-  if (close_range(STDERR_FILENO, INT_MAX, 0) != 0) {
-    for (int descriptor = STDERR_FILENO; descriptor < kGuardDescriptorsMax; ++descriptor) close(descriptor);
-  }
+void be_backstop(int deadlines, int writer, int64_t until_ms) {
+  ChildProcess::keep_only({deadlines, writer});
   const Result<SignalTimer> killer = SignalTimer::create(SIGKILL);
   while (killer.ok() && read_last_deadline(STDIN_FILENO, until_ms)) {
     killer.value().set_behind(until_ms, 0);
     pollfd ready{STDIN_FILENO, POLLIN, 0};
     poll(&ready, 1, -1);
   }
-  _exit(0);
 }
 
 }  // namespace
@@ -51,7 +42,7 @@ std::optional<Backstop> Backstop::create() {
 }
 
 Status Backstop::set_deadline(int64_t until_ms) {
-  if (pid_ != 0) {
+  if (pid() != 0) {
     // If the process has just died or does not read, it fires, and the guard starts another.
     [[maybe_unused]] const ssize_t size = write(deadlines_.get(), &until_ms, sizeof until_ms);
     return {};
@@ -61,19 +52,10 @@ Status Backstop::set_deadline(int64_t until_ms) {
   if (!writer.valid() || pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return errno_error(errno, "make the guard's pipe");
   const Descriptor from_guard(ends[0]);
   deadlines_ = Descriptor(ends[1]);
-  const pid_t child = fork();
-  if (child < 0) return errno_error(errno, "start the guard's backstop");
-  if (child == 0) be_backstop(from_guard.get(), writer.get(), until_ms);
+  const auto stand_by = [&] { be_backstop(from_guard.get(), writer.get(), until_ms); };
+  process_ = TRY(ChildProcess::fork("start the guard's backstop", stand_by));
   writer_.reset();
-  pid_ = child;
-  has_fired_ = false;
   return {};
-}
-
-void Backstop::child_ended(pid_t child) {
-  if (child != pid_) return;
-  pid_ = 0;
-  has_fired_ = true;
 }
 
 }  // namespace litefs

@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "base/result.h"
+#include "env/child_process.h"
 #include "env/descriptor.h"
 
 namespace litefs {
@@ -29,18 +30,16 @@ class Backstop {
   // Starts the process if there is none.
   Status set_deadline(int64_t until_ms);
   // 0: there is none.
-  pid_t pid() const { return pid_; }
-  // For each child that the guard has reaped.
-  void child_ended(pid_t child);
-  // Whether the process has ended since the last set_deadline(), and so has stopped the application.
-  bool has_fired() const { return has_fired_; }
+  pid_t pid() const { return has_fired() ? 0 : process_.pid(); }
+  // Whether the process has ended since the last set_deadline(), and so has stopped the application. That is as of the
+  // last ChildProcess::reap_all(), so the guard never replaces a process whose end it has not seen.
+  bool has_fired() const { return process_.exit_code().has_value(); }
 
  private:
   Descriptor pipe_;
   Descriptor writer_;  // until the first process has it: without a writer the lifelines may signal
   Descriptor deadlines_;
-  pid_t pid_ = 0;
-  bool has_fired_ = false;
+  ChildProcess process_;
 };
 
 }  // namespace litefs

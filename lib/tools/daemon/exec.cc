@@ -1,14 +1,11 @@
 #include "tools/daemon/exec.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <climits>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
@@ -16,7 +13,7 @@
 #include <utility>
 
 #include "base/backoff.h"
-#include "base/text.h"
+#include "env/child_process.h"
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "tools/daemon/guard.h"
@@ -42,30 +39,10 @@ constexpr std::chrono::milliseconds kStableAfter{10'000};
 // The same for a server whose work another node can take over.
 constexpr std::chrono::milliseconds kServerStableAfter{30'000};
 
-// Marks all descriptors but the standard streams close-on-exec. Async-signal-safe. Answers an errno, or 0.
-int close_others_at_exec() {
-  if (close_range(STDERR_FILENO + 1, INT_MAX, CLOSE_RANGE_CLOEXEC) == 0) return 0;  // gVisor refuses ~0U
-  // That flag came with Linux 5.11, and a container's seccomp filter may refuse the call.
-  const Descriptor list(open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!list.valid()) return errno;
-  alignas(dirent64) char entries[4096];
-  ssize_t size = 0;
-  while ((size = getdents64(list.get(), entries, sizeof entries)) > 0) {
-    for (ssize_t at = 0; at < size;) {
-      const auto* entry = reinterpret_cast<const dirent64*>(entries + at);
-      uint64_t fd = 0;
-      if (read_number(entry->d_name, 10, fd) && fd > STDERR_FILENO) fcntl(static_cast<int>(fd), F_SETFD, FD_CLOEXEC);
-      at += entry->d_reclen;
-    }
-  }
-  return size < 0 ? errno : 0;
-}
-
 // What the new process does before it becomes the application. After fork() in a process with threads, only
 // async-signal-safe calls: everything is prepared.
 struct ChildStart {
   const ProcessGroup& group;
-  int report_fd;  // gets the errno of a failure; closed by exec
   char* const* argv;
   char* const* envp;
   const rlimit* descriptors;
@@ -88,12 +65,56 @@ struct ChildStart {
     if (streams[1] >= 0 && dup2(streams[1], STDERR_FILENO) < 0) return errno;
     // All of ours are close-on-exec; this is for those of libraries. An application that kept the FUSE device
     // open would keep a dead mount from ever answering.
-    if (const int failed = close_others_at_exec()) return failed;
+    if (const int failed = ChildProcess::close_from(STDERR_FILENO + 1, true)) return failed;
     if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
     execvpe(argv[0], argv, envp);
     return errno;
   }
 };
+
+// A command's own process, with all that belong to it.
+class CommandProcess : public ChildProcess {
+ public:
+  CommandProcess(ChildProcess own, std::unique_ptr<ProcessGroup> group)
+      : ChildProcess(std::move(own)), group_(std::move(group)) {}
+  const ProcessGroup& group() const { return *group_; }
+
+ private:
+  std::unique_ptr<ProcessGroup> group_;
+};
+
+// Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run.
+Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::string>& argv,
+                                                      const ChildSettings& settings) {
+  CHECK(!argv.empty());
+  const std::string what = "exec: run '" + argv[0] + "'";
+  std::vector<std::string> variables = settings.variables;
+  for (char** entry = environ; *entry; ++entry) {
+    const auto replaces = [&](const std::string& variable) {
+      return std::string_view(*entry).starts_with(variable.substr(0, variable.find('=') + 1));
+    };
+    if (std::ranges::none_of(settings.variables, replaces)) variables.emplace_back(*entry);
+  }
+  const std::vector<char*> pointers = ChildProcess::pointers_to(argv), envp = ChildProcess::pointers_to(variables);
+  int report[2];  // gets the errno of a failure; closed by exec
+  if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, what);
+  Descriptor from(report[0]), to(report[1]);
+  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
+  const ChildStart start{*group, pointers.data(), envp.data(), settings.descriptors ? &*settings.descriptors : nullptr,
+                         settings.cgroup, settings.output ? settings.output->streams() : std::array{-1, -1}};
+  const ChildProcess child = TRY(ChildProcess::fork(what, [&] {
+    const int failed = start.run();
+    _exit(write(to.get(), &failed, sizeof failed) == sizeof failed ? 127 : 126);
+  }));
+  group->set_leader(child.pid());
+  to.reset();
+  int error = 0;
+  const ssize_t size = TEMP_FAILURE_RETRY(read(from.get(), &error, sizeof error));
+  if (size == 0) return std::make_unique<CommandProcess>(child, std::move(group));
+  if (size < 0) error = errno;
+  child.wait(ChildProcess::kForEver);
+  return errno_error(error, what);
+}
 
 // As in a shell.
 constexpr int kNotStartedCode = 127;
@@ -182,7 +203,7 @@ class Supervisor {
     ChildSettings settings = supervision_.child;
     if (is_guard) settings.output = nullptr;
     RunReporter reporter(is_guard ? nullptr : supervision_.report, settings.output, command, is_last);
-    auto started = ChildProcess::start(command.argv, settings);
+    auto started = start_command(command.argv, settings);
     if (!started.ok()) reporter.ended(RunState::kFailed, "cannot be started: " + started.error().message());
     // A guard's node has a vote, and another node may be able to start the application.
     if (!started.ok() && supervision_.child.is_guarded && command.restart == ExecRestart::kAlways) {
@@ -253,7 +274,7 @@ class Supervisor {
   int wait_for_child(RunReporter& reporter) {
     for (Instant report_at = std::chrono::steady_clock::now() + kReportEvery;;) {
       // SIGCHLDs are merged, and other children (fusermount3) send them too: only this tells.
-      if (std::optional<int> code = child_->exit_code()) return *code;
+      if (std::optional<int> code = child_->wait({})) return *code;
       if (ending_.abandoned) return 128 + SIGKILL;
       if (ending_.held_signal != 0 && supervision_.is_drained()) forward_stop(std::exchange(ending_.held_signal, 0));
       const Instant now = std::chrono::steady_clock::now();
@@ -268,7 +289,7 @@ class Supervisor {
   // Ends the processes that the command has left, and lets go of it.
   void end_group() {
     const ProcessGroup& group = child_->group();
-    bury_inherited();
+    ChildProcess::reap_all();
     if (!ending_.abandoned && !group.is_empty()) {
       log_.info("waiting for the processes that exec has left").kv("pid", child_->pid());
     }
@@ -316,7 +337,7 @@ class Supervisor {
   }
 
   void on_signal(const Signals::Event& event) {
-    if (event.signal == SIGCHLD) return bury_inherited();
+    if (event.signal == SIGCHLD) return ChildProcess::reap_all();
     if (event.from_terminal && supervision_.child.is_guarded) return;  // the guard has got it, too
     if (event.reloads()) return reload();
     if (!event.stops()) {
@@ -345,14 +366,6 @@ class Supervisor {
     begin_stop();
   }
 
-  void bury_inherited() {
-    int status;
-    while (const pid_t pid = waitpid(-1, &status, WNOHANG)) {
-      if (pid < 0) return;
-      if (child_ && pid == child_->pid()) child_->ended(status);
-    }
-  }
-
   void begin_stop() {
     if (!ending_.kill_at) ending_.kill_at = std::chrono::steady_clock::now() + stop_max_;
   }
@@ -373,10 +386,10 @@ class Supervisor {
   const Supervision& supervision_;
   Signals& signals_;
   const Log& log_;
-  std::unique_ptr<ChildProcess> child_;
-  std::vector<std::unique_ptr<ChildProcess>> earlier_;  // commands that have succeeded, and may have left processes
-  std::chrono::milliseconds stop_max_{0};               // of the child
-  Ending ending_;                                       // of the child
+  std::unique_ptr<CommandProcess> child_;
+  std::vector<std::unique_ptr<CommandProcess>> earlier_;  // they have succeeded, and may have left processes
+  std::chrono::milliseconds stop_max_{0};                 // of the child
+  Ending ending_;                                         // of the child
   bool is_ready_ = false;
   bool stop_asked_ = false;
   bool node_failed_ = false;
@@ -392,64 +405,6 @@ bool names_program(const std::string& word) {
     if (access(((directory.empty() ? "." : directory) + "/" + word).c_str(), F_OK) == 0) return true;
   }
   return false;
-}
-
-Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std::string>& argv,
-                                                          const ChildSettings& settings) {
-  CHECK(!argv.empty());
-  std::vector<char*> pointers;
-  for (const std::string& word : argv) pointers.push_back(const_cast<char*>(word.c_str()));
-  pointers.push_back(nullptr);
-  std::vector<char*> envp;
-  for (const std::string& variable : settings.variables) envp.push_back(const_cast<char*>(variable.c_str()));
-  for (char** entry = environ; *entry; ++entry) {
-    const auto replaces = [&](const std::string& variable) {
-      return std::string_view(*entry).starts_with(variable.substr(0, variable.find('=') + 1));
-    };
-    if (std::none_of(settings.variables.begin(), settings.variables.end(), replaces)) envp.push_back(*entry);
-  }
-  envp.push_back(nullptr);
-  int report[2];
-  if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
-  Descriptor from(report[0]), to(report[1]);
-  std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
-  const ChildStart start{*group, to.get(), pointers.data(), envp.data(),
-                         settings.descriptors ? &*settings.descriptors : nullptr, settings.cgroup,
-                         settings.output ? settings.output->streams() : std::array{-1, -1}};
-  const pid_t pid = fork();
-  if (pid < 0) return errno_error(errno, "exec: run '" + argv[0] + "'");
-  if (pid == 0) {
-    const int failed = start.run();
-    const ssize_t said = write(start.report_fd, &failed, sizeof failed);
-    _exit(said == sizeof failed ? 127 : 126);
-  }
-  group->set_leader(pid);
-  to.reset();
-  int error = 0;
-  ssize_t n;
-  do n = read(from.get(), &error, sizeof error);
-  while (n < 0 && errno == EINTR);
-  if (n == 0)
-    return std::unique_ptr<ChildProcess>(new ChildProcess(pid, std::move(group)));  // exec has closed the pipe
-  waitpid(pid, nullptr, 0);
-  return errno_error(n < 0 ? errno : error, "exec: run '" + argv[0] + "'");
-}
-
-std::optional<int> ChildProcess::exit_code() {
-  int status;
-  if (!exit_code_ && waitpid(pid_, &status, WNOHANG) == pid_) ended(status);
-  return exit_code_;
-}
-
-void ChildProcess::ended(int status) {
-  if (WIFEXITED(status))
-    exit_code_ = WEXITSTATUS(status);
-  else if (WIFSIGNALED(status))
-    exit_code_ = 128 + WTERMSIG(status);
-}
-
-void ChildProcess::signal(int signal) {
-  if (!exit_code_) kill(pid_, signal);
 }
 
 Result<int> supervise(const Supervision& supervision, Signals& signals, const Log& log) {

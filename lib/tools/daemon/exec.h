@@ -8,11 +8,9 @@
 #pragma once
 
 #include <sys/resource.h>
-#include <sys/types.h>
 
 #include <chrono>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,33 +33,6 @@ struct ChildSettings {
   bool is_guarded = false;              // see ProcessGroup::create()
   int cgroup = -1;                      // see ApplicationCgroup::entrance()
   const OutputRelay* output = nullptr;  // takes its standard output and error
-};
-
-class ChildProcess {
- public:
-  // Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run.
-  static Result<std::unique_ptr<ChildProcess>> start(const std::vector<std::string>& argv,
-                                                     const ChildSettings& settings = {});
-  // A child that has not ended goes on by itself.
-  ~ChildProcess() = default;
-  ChildProcess(const ChildProcess&) = delete;
-  ChildProcess& operator=(const ChildProcess&) = delete;
-
-  pid_t pid() const { return pid_; }
-  const ProcessGroup& group() const { return *group_; }
-  // Its exit code, or 128 and the number of the signal that killed it; nothing while it runs. Never waits.
-  std::optional<int> exit_code();
-  // Its end, where somebody else has waited for it: `status` as waitpid() gives it.
-  void ended(int status);
-  // No effect once exit_code() has told the end: the number may be another process's by then.
-  void signal(int signal);
-
- private:
-  ChildProcess(pid_t pid, std::unique_ptr<ProcessGroup> group) : pid_(pid), group_(std::move(group)) {}
-
-  pid_t pid_;
-  std::unique_ptr<ProcessGroup> group_;
-  std::optional<int> exit_code_;
 };
 
 struct Supervision {

@@ -5,7 +5,6 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +16,7 @@
 
 #include "base/backoff.h"
 #include "base/text.h"
+#include "env/child_process.h"
 #include "env/file.h"
 #include "env/process.h"
 #include "node/core/standby_protocol.h"
@@ -132,14 +132,13 @@ class Guard {
     ApplicationCgroup::remove_abandoned();
     GuardedRun run;
     TRY(start_supervisor(run));
-    const Result<int> status = watch(run);
-    if (!status.ok()) kill(supervisor_, SIGKILL);
-    supervisor_ = 0;
+    const Result<int> code = watch(run);
+    const bool is_killed = !code.ok() || supervisor_.has_died_of(SIGKILL);
+    std::exchange(supervisor_, {}).signal(SIGKILL);
     end_processes(run.cgroup, run.is_of_run);
     run.neighbours.reset();
     lock_.reset();
-    const bool is_killed = !status.ok() || (WIFSIGNALED(status.value()) && WTERMSIG(status.value()) == SIGKILL);
-    const std::string why = status.ok() ? "its supervisor was late or has been killed" : status.error().message();
+    const std::string why = code.ok() ? "its supervisor was late or has been killed" : code.error().message();
     if (is_killed) node_->report({.end = "was killed by litefs, as " + why});
     node_.reset();
     if (is_killed) {
@@ -147,8 +146,7 @@ class Guard {
       return 0;
     }
     if (!run.is_stopping) is_ending_ = true;
-    if (!is_ending_) return 0;
-    return WIFEXITED(status.value()) ? WEXITSTATUS(status.value()) : 128 + WTERMSIG(status.value());
+    return is_ending_ ? code.value() : 0;
   }
 
   Status start_supervisor(GuardedRun& run) {
@@ -160,21 +158,20 @@ class Guard {
     if (run.backstop) run.freeze_max_ms = node_->freeze_max_ms();
     const pid_t guard = getpid();
     waker_.set(std::min(until_ms(), now_ms() + kGuardStoppedMaxMs));
-    supervisor_ = fork();
-    if (supervisor_ < 0) return errno_error(errno, "start the application");
-    if (supervisor_ == 0) {
+    supervisor_ = TRY(ChildProcess::fork("start the application", [&] {
       run.to_watchdog.reset();
       if (run.backstop) run.backstop->close_writer();
       be_supervisor(guard, from_guard.get(), run);
-    }
+    }));
     if (node_->cluster() != 0) run.neighbours = listen_for_neighbours(node_->cluster());
     return {};
   }
 
-  // Answers the supervisor's status as waitpid() gives it. An error says why the application is to be killed.
+  // Answers the supervisor's exit code. An error says why the application is to be killed.
   Result<int> watch(GuardedRun& run) {
     for (;;) {
-      if (const std::optional<int> status = reap(run)) return *status;
+      ChildProcess::reap_all();
+      if (const std::optional<int> code = supervisor_.exit_code()) return *code;
       const int64_t until = until_ms();
       const bool is_late = now_ms() >= until;
       const bool was_stopped = run.backstop && run.backstop->has_fired();
@@ -214,7 +211,7 @@ class Guard {
       run.freezer.thaw(was_stopped);
       log_.info("the application goes on, as its node is still the primary");
     }
-    if (must_stop() && !std::exchange(run.is_stopping, true)) kill(supervisor_, SIGTERM);
+    if (must_stop() && !std::exchange(run.is_stopping, true)) supervisor_.signal(SIGTERM);
     return {};
   }
 
@@ -254,16 +251,6 @@ class Guard {
     _exit(code.ok() ? code.value() : 1);
   }
 
-  // The supervisor's status as waitpid() gives it, once it has ended.
-  std::optional<int> reap(GuardedRun& run) const {
-    int status = 0;
-    for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-      if (pid == supervisor_) return status;
-      if (run.backstop) run.backstop->child_ended(pid);
-    }
-    return std::nullopt;
-  }
-
   // Returns only when none can run again: until then the node must not hand the lease on.
   void end_processes(const ApplicationCgroup& cgroup, const ChildFilter& accepts) {
     cgroup.kill();
@@ -277,8 +264,7 @@ class Guard {
         return;  // a later run removes the cgroup
       }
       std::this_thread::sleep_for(pauses.next());
-      while (waitpid(-1, nullptr, WNOHANG) > 0) {
-      }
+      ChildProcess::reap_all();
       if (now_ms() < warn_at_ms) continue;
       log_.warning("a process of the application outlives SIGKILL: it may be another user's");
       warn_at_ms = kNoDeadline;
@@ -299,8 +285,7 @@ class Guard {
   void take_signal(const Signals::Event& event) {
     // A service manager may signal every process, and the node passes its own signal on.
     if (event.stops() && std::exchange(is_ending_, true) && !settings_.is_of_node) must_kill_ = true;
-    const bool is_applications = event.signal == SIGUSR1 || event.signal == SIGUSR2;
-    if (is_applications && supervisor_ > 0) kill(supervisor_, event.signal);
+    if (event.signal == SIGUSR1 || event.signal == SIGUSR2) supervisor_.signal(event.signal);
   }
 
   const GuardSettings& settings_;
@@ -312,7 +297,7 @@ class Guard {
   std::optional<StandbyClient> node_;
   Descriptor lock_;
   int64_t refusals_ = 0;
-  pid_t supervisor_ = 0;
+  ChildProcess supervisor_;
   bool is_ending_ = false;  // the guard itself
   bool must_kill_ = false;  // a second signal to stop has come
   bool has_told_of_absence_ = false;

@@ -4,9 +4,7 @@
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +20,7 @@
 #include <thread>
 
 #include "env/capabilities.h"
+#include "env/child_process.h"
 
 namespace litefs {
 
@@ -49,7 +48,6 @@ namespace {
 // The pipe's capacity, and that of one read. Node.js drops at its exit what a pipe has not taken, so it is the most
 // that any user may ask for.
 constexpr size_t kRelayBufferBytes = 1u << 20;
-constexpr int kRelayDescriptorsMax = 1024;
 
 void await_descriptor(int descriptor, short events) {
   pollfd ready{descriptor, events, 0};
@@ -69,11 +67,7 @@ bool pass_lines_on(std::string_view text) {
 }
 
 [[noreturn]] void be_relay(int pipe, int stream, OutputRelay::Tail& tail) {
-  dup2(pipe, STDIN_FILENO);
-  dup2(stream, STDOUT_FILENO);
-  if (close_range(STDERR_FILENO, INT_MAX, 0) != 0) {
-    for (int descriptor = STDERR_FILENO; descriptor < kRelayDescriptorsMax; ++descriptor) close(descriptor);
-  }
+  ChildProcess::keep_only({pipe, stream});
   std::atomic<bool>& is_busy = tail.is_busy[stream == STDOUT_FILENO ? 0 : 1];
   static char buffer[kRelayBufferBytes];  // of this process alone, and in memory only as far as it is used
   for (;; is_busy = false) {
@@ -94,17 +88,12 @@ Descriptor start_relay(int stream, OutputRelay::Tail& tail) {
   Descriptor writer(ends[1]);
   fchmod(writer.get(), 0622);  // an application may change its user, and then open /dev/stderr
   fcntl(writer.get(), F_SETPIPE_SZ, static_cast<int>(kRelayBufferBytes));
-  const pid_t child = fork();
-  if (child == 0) {
-    setpgid(0, 0);
-    sigset_t all;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, nullptr);
-    prctl(PR_SET_NAME, "litefs-output");
-    if (keep_thread_capabilities(0) && chdir("/") == 0 && fork() == 0) be_relay(reader.get(), stream, tail);
-    _exit(0);
-  }
-  if (child > 0) waitpid(child, nullptr, 0);
+  const Result<ChildProcess> child = ChildProcess::fork("start the relay", [&] {
+    ChildProcess::detach("litefs-output");
+    if (!keep_thread_capabilities(0) || chdir("/") != 0) return;
+    static_cast<void>(ChildProcess::fork("start the relay", [&] { be_relay(reader.get(), stream, tail); }).ok());
+  });
+  if (child.ok()) child.value().wait(ChildProcess::kForEver);
   return writer;
 }
 

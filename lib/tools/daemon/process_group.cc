@@ -1,12 +1,13 @@
 #include "tools/daemon/process_group.h"
 
 #include <fcntl.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <csignal>
+
+#include "env/child_process.h"
 
 namespace litefs {
 
@@ -30,7 +31,7 @@ ProcessGroup::~ProcessGroup() {
 int ProcessGroup::enter() const {
   if (is_shared_) {
     // The order closes the race: a parent that has died until now is no longer ours.
-    if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0) return errno;
+    if (!ChildProcess::signal_at_parents_end(SIGTERM)) return errno;
     return getppid() == parent_ ? 0 : ECANCELED;
   }
   return setpgid(0, 0) == 0 ? lifeline_.attach(getpid()) : errno;

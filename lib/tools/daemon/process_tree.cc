@@ -4,35 +4,18 @@
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <map>
 #include <set>
 #include <sstream>
 
+#include "env/process.h"
+
 namespace litefs {
 namespace {
 
-// Fields of the file `stat`, as proc(5) counts them.
-constexpr int kStatStateField = 3;
-constexpr int kStatParentField = 4;
-constexpr int kStatFlagsField = 9;
-constexpr int kStatStartField = 22;
-constexpr uint64_t kKernelThreadFlag = 0x200000;  // PF_KTHREAD
-
-// Empty if the process is gone.
-std::string stat_field(const std::string& directory, int number) {
-  // "PID (NAME) STATE PARENT ...", where NAME may hold any character.
-  std::string text;
-  std::getline(std::ifstream(directory + "/stat"), text, '\0');
-  std::istringstream fields(text.substr(text.rfind(')') + 1));
-  std::string field;
-  for (int at = kStatStateField; at <= number; ++at) {
-    if (!(fields >> field)) return "";
-  }
-  return field;
-}
+constexpr int64_t kKernelThreadFlag = 0x200000;  // PF_KTHREAD
 
 // The numbers in the file's line that begins with `label`.
 template <class Number>
@@ -72,7 +55,7 @@ class ProcView {
     // Without CONFIG_PROC_CHILDREN only a look at every process of the machine finds the children.
     if (access(("/proc/self/task/" + self_ + "/children").c_str(), R_OK) == 0) return;
     for (const std::string& name : numbered_entries("/proc")) {
-      by_parent_[stat_field("/proc/" + name, kStatParentField)].push_back(name);
+      by_parent_[std::to_string(process_stat("/proc/" + name).parent)].push_back(name);
     }
   }
 
@@ -129,11 +112,11 @@ bool ListedProcess::has_variable(const std::string& variable) const {
 }
 
 bool ListedProcess::is_halted() const {
-  const std::string state = stat_field(directory, kStatStateField);
-  if (state != "Z") return state.empty() || state == "T" || state == "X";
+  const char state = process_stat(directory).state;
+  if (state != 'Z') return state == 'T' || state == 'X';
   // Only the main thread may have ended.
   return std::ranges::all_of(numbered_entries(directory + "/task"), [this](const std::string& thread) {
-    return stat_field(directory + "/task/" + thread, kStatStateField).find_first_not_of("TXZ") == std::string::npos;
+    return std::string_view("TXZ").find(process_stat(directory + "/task/" + thread).state) != std::string_view::npos;
   });
 }
 
@@ -160,7 +143,7 @@ std::vector<ListedProcess> descendants(const ChildFilter& accepts) {
 
 std::vector<ListedProcess> descendants_of_parent() {
   ProcView proc;
-  return descendants_of(proc, stat_field("/proc/self", kStatParentField), nullptr);
+  return descendants_of(proc, std::to_string(process_stat("/proc/self").parent), nullptr);
 }
 
 std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& those) {
@@ -170,7 +153,7 @@ std::vector<ListedProcess> programs_besides(const std::vector<ListedProcess>& th
   std::vector<ListedProcess> found;
   for (const std::string& name : numbered_entries("/proc")) {
     ListedProcess process{.directory = "/proc/" + name};
-    const uint64_t flags = std::strtoull(stat_field(process.directory, kStatFlagsField).c_str(), nullptr, 10);
+    const int64_t flags = process_stat(process.directory).flags;
     if ((flags & kKernelThreadFlag) == 0 && !known.contains(process.directory)) found.push_back(std::move(process));
   }
   return found;
@@ -187,8 +170,7 @@ bool are_descendants_stuck(const ChildFilter& accepts) {
     if (kill(process.pid, SIGKILL) != 0) return false;
     const std::string threads = process.directory + "/task/";
     for (const std::string& thread : numbered_entries(threads)) {
-      const std::string state = stat_field(threads + thread, kStatStateField);
-      if (state != "D" && state != "Z") return false;
+      if (const char state = process_stat(threads + thread).state; state != 'D' && state != 'Z') return false;
     }
   }
   return true;
@@ -196,12 +178,11 @@ bool are_descendants_stuck(const ChildFilter& accepts) {
 
 ChildFilter started_from_now() {
   // The start time tells a process from a later one that has got its pid.
-  std::map<pid_t, std::string> starts;
-  for (const ListedProcess& process : descendants())
-    starts[process.pid] = stat_field(process.directory, kStatStartField);
+  std::map<pid_t, int64_t> starts;
+  for (const ListedProcess& process : descendants()) starts[process.pid] = process_stat(process.directory).start_ticks;
   return [starts](const ListedProcess& process) {
     const auto earlier = starts.find(process.pid);
-    return earlier == starts.end() || earlier->second != stat_field(process.directory, kStatStartField);
+    return earlier == starts.end() || earlier->second != process_stat(process.directory).start_ticks;
   };
 }
 

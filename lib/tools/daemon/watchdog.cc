@@ -1,7 +1,6 @@
 #include "tools/daemon/watchdog.h"
 
 #include <poll.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "env/child_process.h"
 #include "env/file.h"
 #include "env/process.h"
 #include "tools/daemon/process_tree.h"
@@ -64,7 +64,7 @@ bool read_last_deadline(int pipe, int64_t& until_ms) {
 
 Status Watchdog::start(int64_t until_ms) {
   // A supervisor that has been stopped goes on at the guard's death.
-  if (prctl(PR_SET_PDEATHSIG, SIGCONT) != 0) return errno_error(errno, "watch the application's guard");
+  if (!ChildProcess::signal_at_parents_end(SIGCONT)) return errno_error(errno, "watch the application's guard");
   killer_ = TRY(SignalTimer::create(SIGKILL));
   read_last_deadline(settings_.deadlines, until_ms);
   until_ms_ = until_ms;

@@ -1,28 +1,22 @@
 #include "tools/daemon/witness_process.h"
 
 #include <poll.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <climits>
-#include <csignal>
 #include <cstring>
 #include <utility>
 #include <vector>
 
 #include "config/open_options.h"
 #include "env/capabilities.h"
-#include "env/file.h"
 #include "tools/daemon/cli_log.h"
 #include "tools/daemon/will_executor.h"
 
 namespace litefs {
 namespace {
 
-// On a kernel without close_range().
-constexpr int kWitnessClosesMax = 65'536;
 // By then most leases have run out.
 constexpr int kGuardsEndMaxMs = 30'000;
 
@@ -78,19 +72,11 @@ bool is_dismissed() {
   return poll(&dismissal, 1, 0) != 0;
 }
 
-// Its two descriptors are in their places.
-[[noreturn]] void be_witness(const Options& options) {
-  // A signal to the node's process group must not end both.
-  setpgid(0, 0);
-  sigset_t all;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, nullptr);
-  prctl(PR_SET_NAME, "litefs-witness");
+[[noreturn]] void be_witness(const Options& options, const WitnessChannel::Ends& ends) {
+  ChildProcess::detach("litefs-witness");  // a signal to the node's process group must not end both
+  if (!ChildProcess::keep_only({ends.channel, ChildProcess::kSame, ChildProcess::kSame, ends.dismissal})) _exit(1);
   // The node's secrets may be root's files.
   if (!keep_thread_capabilities(capability_bit(CAP_DAC_READ_SEARCH) | (geteuid() == 0 ? ~uint64_t{0} : 0))) _exit(1);
-  if (close_range(kWitnessDismissal + 1, INT_MAX, 0) != 0) {
-    for (int descriptor = kWitnessDismissal + 1; descriptor < kWitnessClosesMax; ++descriptor) close(descriptor);
-  }
   WitnessWatch watch;
   const std::string will = watch.await_end();
   if (will.empty() || is_dismissed()) _exit(0);
@@ -108,11 +94,8 @@ bool is_dismissed() {
 
 std::unique_ptr<WitnessLink> fork_witness(const Options& options, const Log& log) {
   if (!WitnessLink::is_of_use(options)) return nullptr;
-  auto channel = WitnessChannel::open([&](const WitnessChannel::Ends& ends) -> Result<pid_t> {
-    const pid_t pid = fork();
-    if (pid != 0) return pid > 0 ? Result<pid_t>(pid) : errno_error(errno, "start the node's witness");
-    if (dup2(ends.channel, STDIN_FILENO) < 0 || dup2(ends.dismissal, kWitnessDismissal) < 0) _exit(1);
-    be_witness(options);
+  auto channel = WitnessChannel::open([&](const WitnessChannel::Ends& ends) {
+    return ChildProcess::fork("start the node's witness", [&] { be_witness(options, ends); });
   });
   if (channel.ok()) return std::make_unique<WitnessLink>(std::move(channel).value(), log);
   log.warning("if this node dies, its lease has to run out").error(channel.error());
@@ -129,7 +112,7 @@ int run_witness_of_node(std::ostream& err) {
   const Result<Options> options = read_sent_configuration(greeting.substr(1, static_cast<size_t>(size) - 1));
   const std::string answer = kWitnessMark + (options.ok() ? "" : options.error().message());
   if (send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) < 0 || !options.ok()) return 1;
-  be_witness(options.value());
+  be_witness(options.value(), {STDIN_FILENO, kWitnessDismissal});
 }
 
 }  // namespace litefs

@@ -1,7 +1,6 @@
 #include "tools/cli/commands/cli_run.h"
 
 #include <fcntl.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -11,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "env/child_process.h"
 #include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "env/lock_kinds.h"
@@ -209,13 +209,11 @@ Result<int> run_command(CliCall& call) {
     TRY(take_halt_lock(call));
     // If the command had the lock, a process that it leaves in the background would keep all other nodes from writing.
     if (const std::optional<int> code = TRY(fork_and_wait())) return *code;
-    prctl(PR_SET_PDEATHSIG, SIGKILL);  // the command must not go on without the lock
+    ChildProcess::signal_at_parents_end(SIGKILL);  // the command must not go on without the lock
   }
-  std::vector<std::string> words = call.words();
-  std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
+  const std::vector<std::string>& words = call.words();
   tell_step(call, "running " + words[0]);
+  const std::vector<char*> argv = ChildProcess::pointers_to(words);
   execvp(argv[0], argv.data());
   const int error = errno;
   call.err() << "litefs: cannot run " << words[0] << ": " << errno_text(error) << std::endl;

@@ -1,16 +1,13 @@
 #include "tools/cli/commands/cli_sync.h"
 
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <chrono>
 #include <csignal>
 #include <string>
 #include <thread>
 
 #include "base/text.h"
+#include "env/child_process.h"
 #include "json/json.h"
 #include "tools/client/calling_job.h"
 
@@ -25,8 +22,6 @@ constexpr milliseconds kSyncedJobPatience{30'000};
 constexpr milliseconds kAskAgainAfter{100};
 // Of one request. The node allows an hour.
 constexpr milliseconds kOneSyncMax{600'000};
-// As a shell ends.
-constexpr int kExitOfSignal = 128;
 
 Result<std::string> post_sync(NodeClient& node, milliseconds timeout, const std::string& job) {
   const std::string target = "/sync?timeout=" + std::to_string(timeout.count()) + "ms" + job;
@@ -57,15 +52,11 @@ Result<std::string> ask_patiently(milliseconds patience, const Request& request)
 }
 
 // Answers the job's exit code. A signal from the terminal has reached the job by itself.
-Result<int> pass_on_signals(pid_t job, const sigset_t& blocked) {
-  for (;;) {
-    int status = 0;
-    const pid_t ended = waitpid(job, &status, WNOHANG);
-    if (ended < 0) return errno_error(errno, "wait for the command");
-    if (ended == job) return WIFEXITED(status) ? WEXITSTATUS(status) : kExitOfSignal + WTERMSIG(status);
-    siginfo_t sent{};
+int pass_on_signals(const ChildProcess& job, const sigset_t& blocked) {
+  for (siginfo_t sent{};;) {
+    if (const std::optional<int> code = job.wait({})) return *code;
     if (sigwaitinfo(&blocked, &sent) > 0 && sent.si_signo != SIGCHLD && sent.si_code != SI_KERNEL)
-      kill(job, sent.si_signo);
+      job.signal(sent.si_signo);
   }
 }
 
@@ -78,10 +69,8 @@ Result<std::optional<int>> fork_and_wait() {
   for (const int number : {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2}) sigaddset(&blocked, number);
   pthread_sigmask(SIG_BLOCK, &blocked, &mask_before);
   const auto on_child_before = std::signal(SIGCHLD, SIG_DFL);  // the kernel keeps no exit code if this one is ignored
-  const pid_t job = fork();
-  Result<std::optional<int>> outcome = std::optional<int>();
-  if (job < 0) outcome = errno_error(errno, "start the command");
-  if (job > 0) outcome = std::optional(TRY(pass_on_signals(job, blocked)));
+  const ChildProcess job = TRY(ChildProcess::fork("start the command", nullptr));
+  const std::optional<int> outcome = job.pid() == 0 ? std::nullopt : std::optional(pass_on_signals(job, blocked));
   static_cast<void>(std::signal(SIGCHLD, on_child_before));
   pthread_sigmask(SIG_SETMASK, &mask_before, nullptr);
   return outcome;

@@ -2,17 +2,16 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <netdb.h>
-#include <poll.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
 #include <sys/timex.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstdlib>
 
 #include "base/unit_text.h"
+#include "env/child_process.h"
 #include "env/data_layout.h"
 #include "env/descriptor.h"
 #include "env/disk_probe.h"
@@ -92,22 +91,13 @@ void examine_file_system(Examination& exam) {
 
 // By another process: a thread that is stuck in the kernel would keep this one from ending.
 bool does_disk_answer(const std::string& data_dir) {
-  constexpr int kAnswerMaxMs = 8000;
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return true;
-  const Descriptor from_child(ends[0]);
-  const pid_t child = fork();
-  if (child == 0) {
+  constexpr std::chrono::seconds kAnswerMax{8};
+  const Result<ChildProcess> child = ChildProcess::fork("probe the disk", [&] {
     for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
     for (const std::string& directory : {data_dir, databases_dir(data_dir)})
       static_cast<void>(DiskProbe(directory).touch().ok());
-    _exit(0);
-  }
-  close(ends[1]);
-  pollfd ended{from_child.get(), POLLIN, 0};
-  if (poll(&ended, 1, kAnswerMaxMs) == 0) return false;
-  if (child > 0) waitpid(child, nullptr, 0);
-  return true;
+  });
+  return !child.ok() || child.value().wait(kAnswerMax).has_value();
 }
 
 void examine_locks(Examination& exam) {
