@@ -1,5 +1,6 @@
 """What `litefs status`, `doctor` and the metrics tell of the application and of incidents, on any node."""
 
+import contextlib
 import os
 import re
 import shlex
@@ -7,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 from support import openapi
 from support.case import ServeCase, main
@@ -86,6 +88,13 @@ class Application(ProxyCase):
         until_shown(standby, f"takes no connection at proxy.target.*{primary.app_port}", code=OUTAGE)
 
 
+def reader_of(pipe, name):
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "comm").read_text() == name + "\n" and os.readlink(process / "fd/0") == pipe:
+                return process
+
+
 class Output(ServeCase):
     def piped(self, script, *words, stderr=subprocess.STDOUT):
         return self.node(exec=[shell(script, *words)]).start(wait=False, stdout=subprocess.PIPE, stderr=stderr)
@@ -120,6 +129,27 @@ class Output(ServeCase):
             self.assertIn(b"ready\n", log)
             node.kill()
             self.assertIn(b"300000\n", log)
+
+    def test_an_application_writes_on_after_its_relay_was_killed(self):
+        go = self.top / "go"
+        node = self.piped('readlink /proc/self/fd/1; until [ -e "$0" ]; do sleep 0.05; done; seq 300000', go)
+        with node.process.stdout as log:
+            pipe = next(line for line in log if line.startswith(b"pipe:")).decode().strip()
+            relay = reader_of(pipe, "litefs-output")
+            os.kill(int(relay.name), signal.SIGKILL)
+            until(lambda: not relay.exists())
+            go.touch()
+            self.assertIn(b"\n300000\n", log.read())
+        self.assertEqual(node.end(), 0)
+
+    def test_a_node_whose_log_is_not_read_stops_in_order(self):
+        node = self.node().start(stderr=subprocess.PIPE)
+        self.addCleanup(node.process.stderr.close)
+        with open(f"/proc/self/fd/{node.process.stderr.fileno()}", "wb", buffering=0) as pipe:
+            os.set_blocking(pipe.fileno(), False)
+            while pipe.write(b"x" * 1000) or pipe.write(b"x"):
+                pass
+        self.assertEqual(node.end(signal.SIGTERM), 0)
 
 
 class Timeline(ServeCase):

@@ -63,9 +63,9 @@ def inner_pid(pid):
 
 
 def relays_output(pid):
-    """That process has the guard's command line, but no part in guarding."""
+    """Those processes have the guard's command line, but no part in guarding."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return Path(f"/proc/{pid}/comm").read_text() == "litefs-output\n"
+        return Path(f"/proc/{pid}/comm").read_text() in ("litefs-output\n", "litefs-spare\n")
 
 
 def children(pid):

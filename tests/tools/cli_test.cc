@@ -361,6 +361,24 @@ TEST_CASE("log lines have a time, a level, and nothing that steers a terminal") 
   CHECK(lines(false).rfind("INFO replica connected node=b\n", 0) == 0);
 }
 
+TEST_CASE("lines that the log's reader does not take come later, up to a limit") {
+  FixedClock clock;
+  int ends[2];
+  REQUIRE(pipe2(ends, O_CLOEXEC) == 0);
+  REQUIRE(fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0);
+  Log log(terminal_log_sink(clock, {.fd = ends[1], .timestamps = false}));
+  for (int i = 0; i < 3000; ++i) log.info("line").kv("number", i).kv("text", std::string(500, 'x'));
+  std::string text;
+  for (char part[4096]; !text.ends_with("INFO later\n");) {
+    const ssize_t size = read(ends[0], part, sizeof part);
+    size > 0 ? void(text.append(part, static_cast<size_t>(size))) : void(log.info("later"));
+  }
+  CHECK(text.find("line number=1500 ") != std::string::npos);
+  CHECK(text.find("line number=2999 ") == std::string::npos);
+  CHECK(text.find("WARN the log could not be written for a while dropped_lines=") != std::string::npos);
+  for (const int end : ends) close(end);
+}
+
 TEST_CASE("lines of many threads do not mix") {
   test::TempDir dir;
   FixedClock clock;

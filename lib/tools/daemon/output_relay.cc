@@ -66,17 +66,28 @@ bool pass_lines_on(std::string_view text) {
   return true;
 }
 
-[[noreturn]] void be_relay(int pipe, int stream, OutputRelay::Tail& tail) {
-  ChildProcess::keep_only({pipe, stream});
+void be_relay(int stream, OutputRelay::Tail& tail) {
+  ChildProcess::detach("litefs-output");
   std::atomic<bool>& is_busy = tail.is_busy[stream == STDOUT_FILENO ? 0 : 1];
   static char buffer[kRelayBufferBytes];  // of this process alone, and in memory only as far as it is used
-  for (;; is_busy = false) {
+  for (;;) {
+    is_busy = false;
     await_descriptor(STDIN_FILENO, POLLIN);
     is_busy = true;
     const ssize_t size = read(STDIN_FILENO, buffer, sizeof buffer);
-    if (size <= 0) _exit(0);
+    if (size <= 0) return;
     tail.append({buffer, static_cast<size_t>(size)});
-    if (!pass_lines_on({buffer, static_cast<size_t>(size)})) _exit(0);
+    if (!pass_lines_on({buffer, static_cast<size_t>(size)})) return;
+  }
+}
+
+// Keeps the pipe open while it replaces a relay that was killed. Without a reader the application would get SIGPIPE.
+void be_spare(int pipe, int stream, OutputRelay::Tail& tail) {
+  ChildProcess::keep_only({pipe, stream});
+  for (;;) {
+    const Result<ChildProcess> relay = ChildProcess::fork("start the relay", [&] { be_relay(stream, tail); });
+    if (!relay.ok()) return be_relay(stream, tail);
+    if (relay.value().wait(ChildProcess::kForEver) != 128 + SIGKILL) return;
   }
 }
 
@@ -89,9 +100,9 @@ Descriptor start_relay(int stream, OutputRelay::Tail& tail) {
   fchmod(writer.get(), 0622);  // an application may change its user, and then open /dev/stderr
   fcntl(writer.get(), F_SETPIPE_SZ, static_cast<int>(kRelayBufferBytes));
   const Result<ChildProcess> child = ChildProcess::fork("start the relay", [&] {
-    ChildProcess::detach("litefs-output");
+    ChildProcess::detach("litefs-spare");
     if (!keep_thread_capabilities(0) || chdir("/") != 0) return;
-    static_cast<void>(ChildProcess::fork("start the relay", [&] { be_relay(reader.get(), stream, tail); }).ok());
+    static_cast<void>(ChildProcess::fork("start the relay", [&] { be_spare(reader.get(), stream, tail); }).ok());
   });
   if (child.ok()) child.value().wait(ChildProcess::kForEver);
   return writer;

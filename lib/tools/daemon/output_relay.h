@@ -3,7 +3,8 @@
 //
 //   a pipe or a socket       goes through a pipe to a small process, which copies it to where it would have gone, and
 //                            into memory that it shares with litefs. That process ignores signals and ends with the
-//                            pipe's last writer, so the application can write on if litefs is stopped or killed
+//                            pipe's last writer, so the application can write on if litefs is stopped or killed.
+//                            Its parent, the spare, replaces it if it is killed
 //   the file of the errors   is only read, without the routine lines that litefs logs there
 //   anything else            is left alone, and so is everything if LITEFS_KEEP_OUTPUT is 0
 //

@@ -1,11 +1,14 @@
 #include "tools/cli/commands/cli_mount.h"
 
+#include <unistd.h>
+
 #include <filesystem>
 #include <map>
 #include <optional>
 
 #include "config/litestream/litestream_config.h"
 #include "config/values.h"
+#include "tools/daemon/cli_log.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/running_config.h"
 #include "tools/daemon/serve_front_end.h"
@@ -124,12 +127,14 @@ Result<int> run_node(CliCall& call, const ConfigSource& source) {
     return Error(ErrorCode::kInvalid, "this configuration chooses plain files, so it is for 'litefs serve'");
   const Result<int> code =
       serves ? run_daemon(*config, *signals, serve_front_end()) : call.mount().run(*config, *signals);
-  if (code.ok() || config->options().program.exit_on_error) return code;
-  // So that an operator can log in to a machine which ends with this process.
-  config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());
-  while (!signals->wait(std::nullopt).stops()) {
+  if (!code.ok() && !config->options().program.exit_on_error) {
+    // So that an operator can log in to a machine which ends with this process.
+    config->log().error("cannot start; waiting for a signal, as exit-on-error is false").error(code.error());
+    while (!signals->wait(std::nullopt).stops()) {
+    }
   }
-  return code;
+  // No signal could end a wait to print the error.
+  return code.ok() || is_log_read(STDERR_FILENO) ? code : kExitFailure;
 }
 
 }  // namespace
