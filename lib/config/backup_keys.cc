@@ -197,6 +197,11 @@ Result<std::string> parse_printable_word(const std::string& text) {
   return refused_text("has blanks, line ends or characters that are not ASCII");
 }
 
+Result<std::string> parse_heartbeat_url(const std::string& text) {
+  if (text.starts_with("http://") || text.starts_with("https://")) return parse_printable_word(text);
+  return refused_text("must begin with http:// or https://");
+}
+
 Result<std::string> parse_sse(const std::string& text) {
   if (text == "AES256" || text == "aws:kms" || text == "aws:kms:dsse") return text;
   return refused_text("must be AES256, aws:kms or aws:kms:dsse");
@@ -358,6 +363,12 @@ Status BackupKeys::set_environment(const std::string& key, const YamlNode& value
   return {};
 }
 
+Status BackupKeys::set_heartbeat_url(const std::string& key, const YamlNode& value) {
+  if (!TRY(reader_.text(key, value)).empty())
+    backup_.heartbeat_url = TRY(reader_.parsed(key, value, parse_heartbeat_url));
+  return {};
+}
+
 Status BackupKeys::set_former_urls(const std::string& key, const YamlNode& value) {
   if (value.kind != YamlNode::Kind::kList) return reader_.at(value.line, key, "is a list of URLs");
   for (const YamlNode& item : value.items)
@@ -414,6 +425,9 @@ Status BackupKeys::set_duration(const std::string& key, const YamlNode& value) {
   } else if (key == "backup.retention") {
     if (ms < 1000) return reader_.at(value.line, key, "is under one second; to keep everything, write 36500d");
     backup_.retention_ms = ms;
+  } else if (key == "backup.heartbeat-interval") {
+    if (ms < 1000) return reader_.at(value.line, key, "is under one second");
+    backup_.heartbeat_ms = ms;
   } else {
     if (ms > kBackupHourMs) return reader_.at(value.line, key, "is over 1h");
     backup_.stop_timeout_ms = ms;
@@ -471,6 +485,8 @@ const std::vector<BackupKeys::Key>& BackupKeys::keys() {
       {"backup.interval", &BackupKeys::set_duration},
       {"backup.retention", &BackupKeys::set_duration},
       {"backup.stop-timeout", &BackupKeys::set_duration},
+      {"backup.heartbeat-url", &BackupKeys::set_heartbeat_url},
+      {"backup.heartbeat-interval", &BackupKeys::set_duration},
       {"backup.restore-if-empty", &BackupKeys::set_switch},
       {"backup.type", &BackupKeys::set_type},
       {"backup.path", &BackupKeys::set_path},

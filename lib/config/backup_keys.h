@@ -29,6 +29,7 @@ class BackupKeys {
   Status set_url(const std::string& key, const YamlNode& value);
   Status set_seed_url(const std::string& key, const YamlNode& value);
   Status set_environment(const std::string& key, const YamlNode& value);
+  Status set_heartbeat_url(const std::string& key, const YamlNode& value);
   Status set_former_urls(const std::string& key, const YamlNode& value);
   template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
   Status set_text(const std::string& key, const YamlNode& value);

@@ -45,6 +45,8 @@ struct BackupOptions {
   int64_t interval_ms = 1000;  // between two uploads of new transactions
   int64_t retention_ms = 30LL * 24 * 3600 * 1000;
   int64_t stop_timeout_ms = 20'000;  // for the last upload of a node that stops
+  std::string heartbeat_url{};       // empty: none
+  int64_t heartbeat_ms = 300'000;
   bool restores_if_empty = false;
   std::string seed_url{};     // backup.seed-from: another backup, which is only read
   std::string environment{};  // backup.environment, or what the platform says; empty: it has no name

@@ -305,6 +305,9 @@ constexpr KeyReference kKeyReferences[] = {
     {"backup.retention", kNewKey, "30d", "",
      "How far back you can restore; at least `1s`. `d` means 24 hours, in every duration."},
     {"backup.stop-timeout", kNewKey, "20s", "", "How long a stopping node tries to upload the rest; at most `1h`."},
+    {"backup.heartbeat-url", kNewKey, "", "",
+     "A monitor's URL. The primary requests it while the backup works, unless the node runs inside an application."},
+    {"backup.heartbeat-interval", kNewKey, "5m", "", "The time between those requests; at least `1s`."},
     {"backup.restore-if-empty", kNewKey, "false", "always `true` with the lease `bucket`",
      "Lets a node restore at its start: all databases if no node has data, or a file that is gone. The node does not "
      "start on data from which the backup cannot go on."},

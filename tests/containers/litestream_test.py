@@ -1,8 +1,10 @@
 """Set-ups as Litestream's users write them, with only the name changed. LITEFS_LITESTREAM names Litestream."""
 
 import datetime
+import http.server
 import os
 import shutil
+import threading
 
 from set_up import SetUpCase
 from support.case import main_without_root
@@ -159,6 +161,73 @@ class InADirectory(SetUpCase):
         done = self.shell("$PROGRAM restore -integrity-check full $DB")
         self.assertEqual((done.returncode, self.file.exists()), (1, False), done.stdout)
         self.assertIn("app.db.damaged", done.stdout)
+
+    def test_a_dry_run_writes_nothing(self):
+        self.write_config()
+        self.assertEqual(self.shell("$PROGRAM restore -dry-run $DB").returncode, 1)
+        self.works("$PROGRAM restore -dry-run -if-replica-exists $DB")
+        self.works(ENTRYPOINT)
+        self.assertIn("app.db exists", self.works("$PROGRAM restore -dry-run $DB"))
+        self.wipe()
+        for words in "$DB", "-o $DB $REPLICA_URL", "-all -from $REPLICA_URL data":
+            self.assertIn(f"would restore app.db to {self.file}", self.works("$PROGRAM restore -dry-run " + words))
+        self.assertEqual(self.shell("$PROGRAM restore -dry-run -into-cluster app.db").returncode, 2)
+        self.assertFalse(self.file.parent.exists())
+
+    def test_sync_finds_the_node_of_a_path_and_waits_for_the_upload(self):
+        for listed in "{path: data/first.db, @}, {path: $DB, @}", "{path: $DB, @}", "{dir: data, pattern: '*.db', @}":
+            self.wipe()
+            shutil.rmtree(self.store, ignore_errors=True)
+            self.write_config(f"sync-interval: 1h\ndbs: [{listed}]".replace("@", "replica: {url: '$REPLICA_URL'}"))
+            self.works("""
+                mkdir data; sh -c "$APP"
+                $PROGRAM replicate & node=$!
+                trap 'kill $node; wait $node' EXIT
+                unset LITESTREAM_CONFIG
+                until $PROGRAM sync -wait $DB; do kill -0 $node; sleep 0.1; done
+                sh -c "$APP"
+                $PROGRAM sync -wait -timeout 600 -socket /no/such.sock data/app.db
+                $PROGRAM restore -force -from $REPLICA_URL app.db copy.db
+                if $PROGRAM sync -wait data/typo.db; then exit 1; fi
+            """)
+            self.assertEqual(self.rows_in(self.top / "copy.db"), [1, 2])
+
+    def test_the_heartbeat_comes_only_while_every_store_works(self):
+        beats = self.top / "beats"
+
+        class Monitor(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                beats.write_text(self.path)
+                self.send_error(500)
+
+        monitor = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Monitor))
+        threading.Thread(target=monitor.serve_forever, daemon=True).start()
+        self.addCleanup(monitor.shutdown)
+        self.write_config(f"""
+            heartbeat-url: http://127.0.0.1:{monitor.server_port}/hidden
+            heartbeat-interval: 1s
+            dbs: [{{path: first.db, replica: {{path: first}}}}, {{path: $DB, replica: {{url: '$REPLICA_URL'}}}}]
+        """)
+        self.works(f"""
+            mkdir data; sh -c "$APP"; sqlite3 first.db '{CREATE}'
+            $PROGRAM replicate 2> log & node=$!
+            trap 'kill $node; wait $node' EXIT
+            await() {{ until eval "$1"; do kill -0 $node; sleep 0.1; done; }}
+            await 'grep -q "heartbeat-url fails status=500" log'
+            mv {self.store} away; touch {self.store}; sh -c "$APP"
+            await '! $PROGRAM backup status'
+            await 'rm -f beats; sleep 2; ! test -e beats'
+            rm {self.store}; mv away {self.store}
+            await 'test -s beats'
+        """)
+        self.assertEqual(beats.read_text(), "/hidden")
+        self.assertNotIn("hidden", (self.top / "log").read_text())
+
+    def test_other_commands_name_their_counterpart(self):
+        for command, named in ("info", "status"), ("ltx", "backup list"), ("register", "restart"), ("reset", "resolve"):
+            done = self.shell(f"$PROGRAM {command} $DB")
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(named, done.stdout.partition("\n")[0])
 
     def test_a_database_that_never_appears_is_named(self):
         self.assertRegex(self.works("$PROGRAM replicate data/typo.db $REPLICA_URL -- sh -c \"$APP\""),

@@ -34,6 +34,8 @@ const KeyNames kStoreKeys = {{"access-key-id", "backup.access-key-id"},
                              {"retention", "backup.retention"}};
 const KeyNames kProcessKeys = {{"exec", "exec"},
                                {"addr", "http.addr"},
+                               {"heartbeat-url", "backup.heartbeat-url"},
+                               {"heartbeat-interval", "backup.heartbeat-interval"},
                                {"logging.type", "log.format"},
                                {"snapshot.retention", "backup.retention"},
                                {"shutdown-sync-timeout", "backup.stop-timeout"}};
@@ -61,6 +63,9 @@ const std::set<std::string_view> kNeedlessKeys = {"name",
                                                   "sign-payload",
                                                   "require-content-md5",
                                                   "shutdown-sync-interval",
+                                                  "socket.enabled",
+                                                  "socket.path",
+                                                  "socket.permissions",
                                                   "logging.stderr",
                                                   "logging.source"};
 // To go on without them would store the data less protected than the file asks.

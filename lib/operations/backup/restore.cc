@@ -109,6 +109,36 @@ std::unique_ptr<BackupSession> open_directorys_backup(FileSystem& files, Restore
   return nullptr;
 }
 
+struct RequestedBackup {
+  std::unique_ptr<BackupSession> session{};  // null: it lacks the database, and that is no error
+  std::string warning{};
+};
+
+// Completes the request's name and point by what the backup has.
+Result<RequestedBackup> open_requested(FileSystem& files, RestoreRequest& request, const std::string& scratch_dir,
+                                       OperationContext& context) {
+  Result<std::unique_ptr<BackupSession>> opened = BackupSession::open(files, request.backup, scratch_dir, context);
+  // kExists: Litestream's own objects, which are older than ours.
+  if (request.takes_only_one && !opened.ok() &&
+      (opened.error().cause() == ErrorCause::kNoBackup || opened.error().code() == ErrorCode::kExists)) {
+    if (auto above = open_directorys_backup(files, request, scratch_dir, context)) opened = std::move(above);
+  }
+  if (request.may_be_absent && !opened.ok() && opened.error().cause() == ErrorCause::kNoBackup)
+    return RequestedBackup();
+  RequestedBackup found;
+  found.session = TRY(std::move(opened));
+  if (!request.is_for_node) return found;
+  const BackedUpDatabase* const database = TRY(find_requested(found.session->summary(), request));
+  if (!database) return RequestedBackup();
+  request.name = database->name;
+  // As with Litestream, whoever asks for a removed file gets its last state.
+  if (!database->spans.empty() && database->size_bytes == 0 && !request.point.time_ms && !request.point.txid) {
+    request.point.txid = TxId{database->spans.back().last.txid.value - 1};
+    found.warning = printable(request.name) + " has been deleted; this is its last state";
+  }
+  return found;
+}
+
 Status note_bases(FileSystem& files, const BackupSummary& summary, const RestoreReport& report, bool also_beside) {
   const std::unique_ptr<Clock> clock = system_clock();
   for (const RestoredDatabase& restored : report.restored) {
@@ -154,26 +184,9 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
                                                                          .clears_leftovers = request.is_for_node}));
   const auto file_of = [&](const std::string& name) { return is_of_all ? name : path.substr(path.rfind('/') + 1); };
   if (!is_of_all) TRY(target->check(file_of(request.name)));
-  Result<std::unique_ptr<BackupSession>> opened =
-      BackupSession::open(files, request.backup, target->private_dir(), context);
-  // kExists: Litestream's own objects, which are older than ours.
-  if (request.takes_only_one && !opened.ok() &&
-      (opened.error().cause() == ErrorCause::kNoBackup || opened.error().code() == ErrorCode::kExists)) {
-    if (auto above = open_directorys_backup(files, request, target->private_dir(), context)) opened = std::move(above);
-  }
-  if (request.may_be_absent && !opened.ok() && opened.error().cause() == ErrorCause::kNoBackup) return RestoreReport();
-  const std::unique_ptr<BackupSession> session = TRY(std::move(opened));
-  std::optional<Position> newest;
-  bool is_deleted = false;
-  if (request.is_for_node) {
-    const BackedUpDatabase* const database = TRY(find_requested(session->summary(), request));
-    if (!database) return RestoreReport();
-    request.name = database->name;
-    if (!database->spans.empty()) newest = database->spans.back().last;
-    // As with Litestream, whoever asks for a removed file gets its last state.
-    is_deleted = newest && database->size_bytes == 0 && !request.point.time_ms && !request.point.txid;
-    if (is_deleted) request.point.txid = TxId{newest->txid.value - 1};
-  }
+  const RequestedBackup backup = TRY(open_requested(files, request, target->private_dir(), context));
+  BackupSession* const session = backup.session.get();
+  if (!session) return RestoreReport();
   const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
                         const RestoreProgress& progress) -> Status {
     entry.file = target->path_of(file_of(entry.name));
@@ -182,7 +195,7 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   };
   FetchedStates fetched = TRY(fetch_states(*session, request, take));
   RestoreReport& report = fetched.report;
-  if (is_deleted) report.warnings.push_back(printable(request.name) + " has been deleted; this is its last state");
+  if (!backup.warning.empty()) report.warnings.push_back(backup.warning);
   const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
   for (size_t i = 0; i < staged.size(); ++i) {
     const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));
@@ -200,6 +213,26 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
       !unpacked.ok())
     report.error = "the application's files are not restored: " + unpacked.error().message();
   return std::move(report);
+}
+
+Result<RestoreReport> plan_restore(FileSystem& files, RestoreRequest request, const std::string& path,
+                                   OperationContext& context) {
+  TemporaryDirectory scratch;
+  const std::string scratch_dir = TRY(scratch.make("backup"));
+  const RequestedBackup backup = TRY(open_requested(files, request, scratch_dir, context));
+  if (!backup.session) return RestoreReport();
+  const auto take = [&](size_t, PastDatabase&, RestoredDatabase& entry, const RestoreProgress&) {
+    entry.file = request.name.empty() ? path + "/" + entry.name : path;
+    return Status();
+  };
+  RestoreReport report = TRY(fetch_states(*backup.session, request, take)).report;
+  report.is_plan = true;
+  if (!backup.warning.empty()) report.warnings.push_back(backup.warning);
+  for (const RestoredDatabase& database : report.restored) {
+    if (!request.force && TRY(files.exists(database.file)))
+      report.warnings.push_back(database.file + " exists; -force replaces it");
+  }
+  return report;
 }
 
 }  // namespace litefs

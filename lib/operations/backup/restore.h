@@ -27,6 +27,9 @@ struct RestoreRequest {
 // `path` is absolute: the file for one database, or the directory for all.
 Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request, const std::string& path,
                                        OperationContext& context);
+// Reports what restore_to_files() would restore. It writes nothing there, and fetches no pages.
+Result<RestoreReport> plan_restore(FileSystem& files, RestoreRequest request, const std::string& path,
+                                   OperationContext& context);
 
 // Opens the requested state of each database, and gives it to `take` on another thread. `number` is another one for
 // each database, and `take` fills in the entry of the report, which comes with its name and state. kExists of `take`,

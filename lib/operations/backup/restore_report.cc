@@ -12,10 +12,12 @@
 namespace litefs {
 namespace {
 
-std::string restored_line(const RestoredDatabase& db) {
+const char* verb_of(const RestoreReport& report) { return report.is_plan ? "would restore " : "restored "; }
+
+std::string restored_line(const RestoreReport& report, const RestoredDatabase& db) {
   const std::string state = position_text(db.state.position) + " of " + rfc3339_text(db.state.time_ms);
   if (db.is_unchanged) return db.name + " has the state " + state + " already";
-  return "restored " + db.name + (db.file.empty() ? " into the cluster" : " to " + db.file) + ": " +
+  return verb_of(report) + db.name + (db.file.empty() ? " into the cluster" : " to " + db.file) + ": " +
          size_text(db.state.size_bytes()) + ", transaction " + state +
          (db.file.empty() ? "; it is at " + db.new_position + " now" : "");
 }
@@ -28,7 +30,7 @@ std::string restored_sum_line(const RestoreReport& report) {
     ++count;
     size_bytes += db.state.size_bytes();
   }
-  std::string line = "restored " + databases_text(count) + ", " + size_text(size_bytes);
+  std::string line = verb_of(report) + databases_text(count) + ", " + size_text(size_bytes);
   if (report.files != 0) line += ", and " + std::to_string(report.files) + (report.files == 1 ? " file" : " files");
   if (count < report.restored.size()) line += "; " + std::to_string(report.restored.size() - count) + " unchanged";
   if (!report.left_out.empty()) line += "; " + std::to_string(report.left_out.size()) + " left out";
@@ -55,7 +57,7 @@ void write_restored(JsonWriter& json, const RestoredDatabase& db) {
 
 std::string RestoreReport::text(bool is_of_all) const {
   std::ostringstream out;
-  for (const RestoredDatabase& db : restored) out << printable(restored_line(db)) << "\n";
+  for (const RestoredDatabase& db : restored) out << printable(restored_line(*this, db)) << "\n";
   for (const std::string& name : left_out) out << "left out " << printable(name) << ": it did not exist then\n";
   if (is_of_all) out << restored_sum_line(*this) << "\n";
   const auto has_undo = [](const RestoredDatabase& db) { return !db.undo.empty(); };

@@ -30,8 +30,9 @@ struct RestoreReport {
   std::vector<std::string> left_out;  // they did not exist at that moment
   std::vector<RestoreFailure> failed;
   std::vector<std::string> warnings;
-  uint64_t files = 0;  // of the application, out of the archive
-  std::string error;   // of no single database; it makes the command fail, whatever has been restored
+  uint64_t files = 0;    // of the application, out of the archive
+  std::string error;     // of no single database; it makes the command fail, whatever has been restored
+  bool is_plan = false;  // nothing has been written
 
   bool is_ok() const { return failed.empty() && error.empty(); }
 

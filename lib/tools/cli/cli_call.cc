@@ -29,6 +29,9 @@ Status CliCall::parse(const CliCommand& command, const std::vector<std::string>&
       return wrong("unexpected '" + arg + "'");
     }
   }
+  // Litestream's sync counts in seconds.
+  if (command.name == "sync" && has("timeout") && value("timeout").find_first_not_of("0123456789") == std::string::npos)
+    flags_["timeout"].back() += "s";
   TRY(exclude({"serve", "mount"}));
   return exclude({"config", "data", "url"});
 }

@@ -5,6 +5,23 @@
 #include "tools/cli/table/tasks.h"
 
 namespace litefs {
+namespace {
+
+// The end of the error for a command of Litestream's. Empty for any other word.
+std::string counterpart_of(const std::string& name) {
+  if (name == "info") return "; 'litefs status' describes the node";
+  if (name == "ltx" || name == "wal" || name == "generations")
+    return "; 'litefs backup list' shows what can be restored, and 'litefs history' the transactions";
+  if (name == "register" || name == "start")
+    return "; to add a database, list it and restart. A listed directory's new databases are found by themselves";
+  if (name == "unregister" || name == "stop")
+    return "; to leave a database out, take it off the list or put it in serve.exclude, and restart";
+  if (name == "reset")
+    return "; 'litefs verify' checks the node's state, and 'litefs resolve' settles a conflict with the backup";
+  return "";
+}
+
+}  // namespace
 
 const CliTerm* CliCommand::flag(const std::string& flag_name) const {
   for (const CliTerm& term : terms) {
@@ -56,8 +73,8 @@ Result<CliCommand> find_cli_command(const std::string& name) {
     if (command.name == name) return command;
     names.push_back(command.name);
   }
-  const std::string hint =
-      name.starts_with('-') ? "; flags come after the command" : did_you_mean(probably_meant(name, names));
+  std::string hint = name.starts_with('-') ? "; flags come after the command" : counterpart_of(name);
+  if (hint.empty()) hint = did_you_mean(probably_meant(name, names));
   return Error(ErrorCode::kInvalid, "unknown command '" + name + "'" + hint);
 }
 

@@ -413,7 +413,8 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   const bool runs_commands = !std::ranges::all_of(options.exec, &ExecCommand::if_primary);
   const std::unique_ptr<OutputRelay> output = runs_commands ? OutputRelay::start() : nullptr;
   const std::unique_ptr<WitnessLink> witness = fork_witness(options, config.log());
-  return Daemon({{config, signals, witness.get(), predecessor_max}, privileges, descriptors, output.get()})
+  Heartbeat heartbeat(options.backup, config.log());
+  return Daemon({{config, signals, witness.get(), heartbeat, predecessor_max}, privileges, descriptors, output.get()})
       .run(std::move(front_end));
 }
 

@@ -121,6 +121,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   TRY(how.before_serving(node));
   TRY(services_->serve());
   is_serving_ = true;
+  parts_.heartbeat.add(node);
   watch_coverage();
   if (InstallationWatch::is_needed(options_)) installation_.emplace(node);
   if (StrayCommits::is_needed(options_)) stray_commits_.emplace(node);
@@ -194,6 +195,7 @@ void DaemonNode::stop() {
   stray_commits_.reset();
   coverage_.reset();
   installation_.reset();
+  parts_.heartbeat.remove(services_->node());
   services_->stop();
   services_->node().set_front_end(nullptr);
   services_->close_proxy();  // after the handoff, so that requests which have waited go to the next primary

@@ -19,6 +19,7 @@
 #include "tools/daemon/coverage_watch.h"
 #include "tools/daemon/daemon.h"
 #include "tools/daemon/files_service.h"
+#include "tools/daemon/heartbeat.h"
 #include "tools/daemon/installation_watch.h"
 #include "tools/daemon/primary_service.h"
 #include "tools/daemon/store_nodes.h"
@@ -33,6 +34,7 @@ class DaemonNode {
     RunningConfig& config;
     Signals& signals;
     DeathWitness* witness;
+    Heartbeat& heartbeat;
     std::chrono::milliseconds predecessor_max;
   };
   struct Start {

@@ -12,6 +12,7 @@ tools_sources += files(
   'files_service.cc',
   'freezer.cc',
   'guard.cc',
+  'heartbeat.cc',
   'hidden_secrets.cc',
   'installation_survey.cc',
   'installation_watch.cc',

@@ -113,7 +113,7 @@ Result<std::string> take_one_word(CliCall& call, RestoreRequest& request) {
 Result<RestoreReport> run_restore(CliCall& call, const RestoreRequest& request, const std::string& file) {
   if (!call.has("into-cluster")) {
     return until_signal<RestoreReport>(call, NodeClient(""), [&](FileSystem& files, CommandContext& context) {
-      return restore_to_files(files, request, file, context);
+      return (call.has("dry-run") ? plan_restore : restore_to_files)(files, request, file, context);
     });
   }
   const ClusterRestoreRequest into{
@@ -202,18 +202,6 @@ Result<std::string> ask_uploader(CliCall& call, const std::function<Result<std::
   return answer.error().with_context("the node is a replica, and its primary is " + printable(url));
 }
 
-Result<int> sync_the_backup(CliCall& call, const std::string& name) {
-  if (name.empty()) TRY(refuse_flags(call, {"txid"}, "needs a database's name"));
-  const BackupSyncRequest request{.name = name,
-                                  .txid = TRY(chosen_transaction(call)).txid,
-                                  .time_max = TRY(call.duration("timeout", kBackupSyncTimeDefault))};
-  const std::string answer = TRY(ask_uploader(call, [&](NodeClient& node) { return sync_backup(node, request); }));
-  const Json status = TRY(parse_answer(answer));
-  const std::string stored = name.empty() ? "all commits" : name + " up to " + status["stored_position"].text();
-  call.out() << (call.has("json") ? answer : printable(status["url"].text() + " has " + stored) + "\n");
-  return 0;
-}
-
 Result<int> show_backup_status(CliCall& call) {
   TRY(refuse_flags(call, {"txid", "timeout"}, "is not for 'backup status'"));
   const std::string answer =
@@ -233,6 +221,7 @@ Result<int> restore_command(CliCall& call) {
       (call.words()[0].find('/') != std::string::npos || call.has("o") || call.has("if-replica-exists") ||
        call.has("if-db-not-exists") || (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
   if (!has_one_word) TRY(check_restore_words(call));
+  for (const char* flag : {"into-cluster", "integrity-check"}) TRY(call.exclude({"dry-run", flag}));
   const bool checks_integrity = TRY(wants_integrity_check(call));
   RestoreRequest request{.name = call.has("all") ? "" : call.words()[0], .force = call.has("force")};
   request.point = TRY(chosen_transaction(call));
@@ -259,6 +248,18 @@ Result<int> restore_command(CliCall& call) {
   call.out() << (call.has("json") ? report.json(time) : report.text(call.has("all"))) << std::flush;
   call.err() << report.remarks() << std::flush;
   return report.is_ok() ? 0 : kExitFailure;
+}
+
+Result<int> sync_the_backup(CliCall& call, const std::string& name) {
+  if (name.empty()) TRY(refuse_flags(call, {"txid"}, "needs a database's name"));
+  const BackupSyncRequest request{.name = name,
+                                  .txid = TRY(chosen_transaction(call)).txid,
+                                  .time_max = TRY(call.duration("timeout", kBackupSyncTimeDefault))};
+  const std::string answer = TRY(ask_uploader(call, [&](NodeClient& node) { return sync_backup(node, request); }));
+  const Json status = TRY(parse_answer(answer));
+  const std::string stored = name.empty() ? "all commits" : name + " up to " + status["stored_position"].text();
+  call.out() << (call.has("json") ? answer : printable(status["url"].text() + " has " + stored) + "\n");
+  return 0;
 }
 
 Result<int> snapshots_command(CliCall& call) {

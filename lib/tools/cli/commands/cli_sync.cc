@@ -3,13 +3,17 @@
 #include <algorithm>
 #include <chrono>
 #include <csignal>
+#include <filesystem>
 #include <string>
 #include <thread>
 
 #include "base/text.h"
 #include "env/child_process.h"
+#include "env/data_layout.h"
 #include "json/json.h"
+#include "tools/cli/commands/cli_backup.h"
 #include "tools/client/calling_job.h"
+#include "tools/daemon/cli_config.h"
 
 namespace litefs {
 namespace {
@@ -60,6 +64,44 @@ int pass_on_signals(const ChildProcess& job, const sigset_t& blocked) {
   }
 }
 
+// Empty if the file does not lie among that node's databases.
+std::string name_at_node(const std::string& data_dir, const std::string& path) {
+  std::error_code unknown;
+  const std::string root = std::filesystem::canonical(databases_dir(data_dir), unknown) / "";
+  if (data_dir.empty() || unknown) return "";
+  const std::string real = std::filesystem::weakly_canonical(path, unknown);
+  return real.starts_with(root) ? real.substr(root.size()) : "";
+}
+
+// By default a node's data directory lies beside its first database, or at the top of a directory that it watches.
+Result<std::string> find_data_dir_of(const std::string& path) {
+  const std::unique_ptr<FileSystem> files = posix_file_system();
+  const std::string own = directory_of(path) + "/." + path.substr(path.rfind('/') + 1) + "-litefs";
+  if (!name_at_node(own, path).empty()) return own;
+  for (std::string above = path; !above.empty();) {
+    above.erase(above.rfind('/'));
+    const Result<std::vector<std::string>> entries = files->list(above + "/");
+    for (const std::string& entry : entries.ok() ? entries.value() : std::vector<std::string>()) {
+      if (!entry.starts_with('.') || entry.find("litefs") == std::string::npos) continue;
+      const std::string data_dir = (above + "/").append(entry), name = name_at_node(data_dir, path);
+      if (!name.empty() && NodeClient(data_dir).fetch("GET", "/databases/" + percent_encode(name)).ok())
+        return data_dir;
+    }
+    if (!name_at_node(above + "/.litefs", path).empty()) return above + "/.litefs";
+  }
+  return Error(ErrorCode::kNotFound, "no node is found for " + path + "; give -config or -data");
+}
+
+// Litestream's form.
+Result<int> sync_database_by_path(CliCall& call) {
+  if (call.words().size() > 1) return call.wrong("sync -wait takes at most one database's path");
+  if (call.words().empty()) return sync_the_backup(call, "");
+  std::string name = name_at_node(TRY(call.data_dir()), absolute_path(call.words()[0]));
+  if (name.empty()) name = call.words()[0];
+  if (name.starts_with('/')) return Error(ErrorCode::kNotFound, name + " is not among the node's databases");
+  return sync_the_backup(call, name);
+}
+
 }  // namespace
 
 Result<std::optional<int>> fork_and_wait() {
@@ -77,6 +119,9 @@ Result<std::optional<int>> fork_and_wait() {
 }
 
 Result<int> sync_command(CliCall& call) {
+  if (!call.words().empty() && !call.has("url") && TRY(call.data_dir()).empty())
+    call.set_store_dir(TRY(find_data_dir_of(absolute_path(call.words()[0]))));
+  if (call.has("wait")) return sync_database_by_path(call);
   const milliseconds timeout = TRY(call.duration("timeout", milliseconds(0)));
   NodeClient node = TRY(call.node());
   const Result<std::string> job = describe_calling_job(node);

@@ -25,6 +25,7 @@ Litestream's command: for a database of the configuration by its path, or for th
                     {"-into-cluster",
                      "make the state the content of the primary's database, as one new transaction, and print the "
                      "command that undoes it"},
+                    {"-dry-run", "say what would be restored, and write nothing"},
                     {"-o FILE", "with one word: where to write the database (DB_PATH)"},
                     {"-if-replica-exists", "with one word: exit with 0 if the backup does not have the database"},
                     {"-if-db-not-exists", "with one word: exit with 0 if the file exists"},

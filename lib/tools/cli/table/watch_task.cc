@@ -197,12 +197,14 @@ after the timeout.)",
 CliCommand sync_entry() {
   return {.name = "sync",
           .summary = "wait until all commits are durable",
-          .forms = {""},
+          .forms = {"", "-wait [DB_PATH]"},
           .about = R"(Waits until everything that is committed on this primary has reached durability.level. It is
 for programs whose results do not pass the proxy. Exits with 1 if that fails, or if the node has set writes aside
 since the calling job began. Repeat the job then. The command has to guess when the job began:
 'litefs run -sync' knows.)",
           .terms = {{"-timeout DURATION", "how long to wait (durability.timeout)"},
+                    {"-wait", "as in Litestream: do what 'litefs backup sync' does, for the database at DB_PATH"},
+                    {"-socket PATH", "has no effect: without a configuration, the node is found by DB_PATH"},
                     kConfigFlag,
                     kDataFlag,
                     kUrlFlag,
