@@ -3,6 +3,7 @@
 import shlex
 import signal
 import socket
+from pathlib import Path
 
 from support.case import main
 from support.cluster import make_primary, patient, primary_of, start_all
@@ -136,6 +137,8 @@ class Standbys(Watched):
         self.assertNotIn("secret", primary.litefs("status", "-json").stdout.replace("secret_", ""))
         (standby.home / "run").write_text("#!/no/ruby\n")
         self.until_status_has(standby, "it lacks /no/ruby, which is to run")
+        (standby.home / "run").write_bytes(Path("/bin/true").read_bytes().replace(b"libc.so.6", b"libq.so.6"))
+        self.until_status_has(standby, "libq.so.6: cannot open")
         (standby.home / "run").chmod(0o644)
         self.until_status_has(standby, "its user may not run")
 

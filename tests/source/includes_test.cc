@@ -17,9 +17,10 @@ namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
 const std::vector<std::string> kRooms = {
-    "base",     "preload", "env",   "tls",    "auth",    "config",     "json",  "http",    "changelog", "sqlite",
-    "db",       "repl",    "lease", "node",   "backup",  "sql",        "rows",  "changes", "proxy",     "web",
-    "services", "serve",   "embed", "import", "history", "operations", "files", "migrate", "tools",   "bundle",    "precompiled"};
+    "base",      "preload",    "env",   "tls",     "auth",     "config", "json",       "http",
+    "changelog", "sqlite",     "db",    "repl",    "lease",    "node",   "backup",     "sql",
+    "rows",      "changes",    "proxy", "web",     "services", "serve",  "embed",      "import",
+    "history",   "operations", "files", "migrate", "tools",    "bundle", "precompiled"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
@@ -98,8 +99,8 @@ std::string fault(const Include& include) {
   const bool target_is_room = rank(target) < static_cast<ptrdiff_t>(kRooms.size());
   const bool target_is_public = target == "litefs";
   if (!include.quoted) {
-    const std::set<std::string> may_call_system = {"bundle",     "env",     "files", "import", "include", "migrate",
-                                                   "operations", "preload", "sql",   "tools"};
+    const std::set<std::string> may_call_system = {"bundle",  "env",        "files",   "import", "include",
+                                                   "migrate", "operations", "preload", "sql",    "tools"};
     bool library_room = place == "lib" && !may_call_system.contains(first_part(include.file.substr(4)));
     // Types, and the bits of FileInfo::mode, are not calls.
     bool harmless = include.header == "sys/types.h" || include.header == "sys/stat.h";

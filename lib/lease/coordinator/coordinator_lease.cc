@@ -94,9 +94,7 @@ class CoordinatorLease final : public Lease {
 
   bool has_been_read() override { return view_.was_read(); }
 
-  bool is_holder_waking() override {
-    return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms());
-  }
+  bool is_holder_waking() override { return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms()); }
 
   std::string trouble() override {
     if (!failure_.empty() || tenure_) return failure_;
@@ -376,7 +374,7 @@ class CoordinatorLease final : public Lease {
   std::optional<Tenure> tenure_;
   bool is_candidate_ = false;
   bool is_requesting_ = false;
-  bool is_view_current_ = false;  // read since the last write or failure
+  bool is_view_current_ = false;             // read since the last write or failure
   std::optional<int64_t> asked_at_ms_;       // of the request that is under way
   std::optional<int64_t> failing_since_ms_;  // when the first of the failed requests was sent
   int64_t stands_back_until_ms_ = 0;

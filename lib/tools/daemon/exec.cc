@@ -100,7 +100,8 @@ Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::str
   if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, what);
   Descriptor from(report[0]), to(report[1]);
   std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
-  const ChildStart start{*group, pointers.data(), envp.data(), settings.descriptors ? &*settings.descriptors : nullptr,
+  const ChildStart start{*group,          pointers.data(),
+                         envp.data(),     settings.descriptors ? &*settings.descriptors : nullptr,
                          settings.cgroup, settings.output ? settings.output->streams() : std::array{-1, -1}};
   const ChildProcess child = TRY(ChildProcess::fork(what, [&] {
     const int failed = start.run();

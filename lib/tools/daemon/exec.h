@@ -28,11 +28,11 @@ namespace litefs {
 bool names_program(const std::string& word);
 
 struct ChildSettings {
-  std::optional<rlimit> descriptors{};  // its limit of open files, where that is not to be ours
+  std::optional<rlimit> descriptors{};   // its limit of open files, where that is not to be ours
   std::vector<std::string> variables{};  // "NAME=VALUE", in place of ours
-  bool is_guarded = false;              // see ProcessGroup::create()
-  int cgroup = -1;                      // see ApplicationCgroup::entrance()
-  const OutputRelay* output = nullptr;  // takes its standard output and error
+  bool is_guarded = false;               // see ProcessGroup::create()
+  int cgroup = -1;                       // see ApplicationCgroup::entrance()
+  const OutputRelay* output = nullptr;   // takes its standard output and error
 };
 
 struct Supervision {

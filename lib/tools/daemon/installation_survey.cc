@@ -11,8 +11,10 @@
 #include <utility>
 
 #include "config/values.h"
+#include "env/child_process.h"
 #include "files/copier.h"
 #include "tools/daemon/cli_config.h"
+#include "tools/daemon/program_file.h"
 
 namespace litefs {
 namespace {
@@ -52,18 +54,6 @@ bool is_made_at_run_time(const std::string& path) {
 bool is_regular(const std::string& path) {
   std::error_code unknown;
   return fs::is_regular_file(path, unknown);
-}
-
-// As execvp() finds it. Empty: there is none.
-std::string find_program(const std::string& word) {
-  if (word.find('/') != std::string::npos) return is_regular(word) ? absolute_path(word) : "";
-  const char* const path = secure_getenv("PATH");
-  std::istringstream directories(path ? path : "/bin:/usr/bin");
-  for (std::string directory; std::getline(directories, directory, ':');) {
-    const std::string candidate = fs::path(directory) / word;
-    if (is_regular(candidate) && access(candidate.c_str(), X_OK) == 0) return absolute_path(candidate);
-  }
-  return "";
 }
 
 // With the words of a shell's script in place of that script.
@@ -121,6 +111,7 @@ Installation InstallationSurvey::take() {
 
 void InstallationSurvey::look_at_command(const std::string& role, const std::vector<std::string>& argv) {
   bool is_program = true;
+  sets_library_path_ = std::ranges::any_of(argv, [](const auto& word) { return word.starts_with("LD_LIBRARY_PATH="); });
   for (size_t i = 0; i < argv.size(); ++i) {
     const std::string& word = argv[i];
     const std::string program = is_program ? find_program(word) : "";
@@ -140,7 +131,7 @@ void InstallationSurvey::look_at_program(const std::string& path) {
   has_script_ = has_script_ || is_interpreter(path);
   std::string start(256, '\0');
   std::ifstream(path).read(start.data(), std::ssize(start));
-  if (!start.starts_with("#!")) return;
+  if (!start.starts_with("#!")) return look_at_libraries(path);
   has_script_ = true;
   std::istringstream line(start.substr(2, start.find('\n') - 2));
   for (std::string word; line >> word;) {
@@ -148,6 +139,26 @@ void InstallationSurvey::look_at_program(const std::string& path) {
     if (find_program(word).empty()) note_obstacle("it lacks " + word + ", which is to run " + path);
     if (!word.ends_with("/env")) break;
   }
+}
+
+// The loader lists them without running the program. It is asked again only if one of the two has changed.
+void InstallationSurvey::look_at_libraries(const std::string& path) {
+  const std::string loader = loader_of(path).value_or("");
+  if (loader.empty() || sets_library_path_) return;
+  if (!is_regular(loader)) return note_obstacle("it lacks " + loader + ", which is to load " + path);
+  const uint64_t state = digest_of_file(path) + digest_of_file("/etc/ld.so.cache");
+  if (loadable_[path] == state) return;
+  std::error_code unknown;  // the program's real directory may have libraries
+  const Result<ChildProcess::Outcome> listed =
+      ChildProcess::run("list the libraries",
+                        {.words = {loader, "--list", fs::canonical(path, unknown)},
+                         .descriptors = {ChildProcess::kNull, ChildProcess::kNull, ChildProcess::kOutput}},
+                        {.time_max = std::chrono::seconds(5)});
+  if (!listed.ok() || !listed.value().exit_code) return;
+  const std::string& said = listed.value().output;
+  if (listed.value().exit_code > 0)
+    return note_obstacle("it cannot load the program: " + said.substr(0, said.find('\n')));
+  loadable_[path] = state;
 }
 
 void InstallationSurvey::add_part(const std::string& role, const std::string& name, uint64_t digest) {

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,6 +37,7 @@ class InstallationSurvey {
 
   void look_at_command(const std::string& role, const std::vector<std::string>& argv);
   void look_at_program(const std::string& path);
+  void look_at_libraries(const std::string& path);
   void add_part(const std::string& role, const std::string& name, uint64_t digest);
   void note_obstacle(const std::string& text);
   bool is_replicated(const std::string& path) const;
@@ -45,6 +47,8 @@ class InstallationSurvey {
   const Options& options_;
   Installation found_;
   bool has_script_ = false;
+  bool sets_library_path_ = false;  // the command that is being looked at
+  std::map<std::string, std::optional<uint64_t>> loadable_;
   std::map<std::string, Digest> digests_, former_digests_;
 };
 

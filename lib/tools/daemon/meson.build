@@ -30,6 +30,7 @@ tools_sources += files(
   'privileges.cc',
   'process_group.cc',
   'process_tree.cc',
+  'program_file.cc',
   'run_reporter.cc',
   'running_config.cc',
   'serve_front_end.cc',

@@ -1,6 +1,5 @@
 #include "tools/daemon/preload.h"
 
-#include <elf.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -19,6 +18,7 @@
 #include "env/descriptor.h"
 #include "env/file.h"
 #include "preload/protocol.h"
+#include "tools/daemon/program_file.h"
 
 namespace litefs {
 namespace {
@@ -95,31 +95,6 @@ Result<std::string> find_library(const std::string& data_dir, PreloadNeed need) 
                                             copy.error().message() + ". Name a copy of it in LD_PRELOAD");
 }
 
-Descriptor open_program(const std::string& word) {
-  constexpr int kFlags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
-  const char* const path = secure_getenv("PATH");
-  if (!path || word.find('/') != std::string::npos) return Descriptor(open(word.c_str(), kFlags));
-  std::istringstream directories(path);
-  for (std::string file; std::getline(directories, file, ':');) {
-    if (access(file.append("/").append(word).c_str(), X_OK) == 0) return Descriptor(open(file.c_str(), kFlags));
-  }
-  return {};
-}
-
-// Only a dynamic loader reads LD_PRELOAD.
-bool lacks_loader(const Descriptor& file) {
-  Elf64_Ehdr header{};
-  if (pread(file.get(), &header, sizeof header, 0) != sizeof header || memcmp(header.e_ident, ELFMAG, SELFMAG) != 0 ||
-      header.e_ident[EI_CLASS] != ELFCLASS64)
-    return false;
-  for (size_t i = 0; i < header.e_phnum; ++i) {
-    Elf64_Phdr part{};
-    const auto offset_bytes = static_cast<off_t>(header.e_phoff + i * sizeof part);
-    if (pread(file.get(), &part, sizeof part, offset_bytes) != sizeof part || part.p_type == PT_INTERP) return false;
-  }
-  return true;
-}
-
 }  // namespace
 
 Status install_preload(const std::string& directory) {
@@ -166,7 +141,7 @@ Result<std::vector<std::string>> preload_variables_or_warn(const std::string& da
 }
 
 std::string static_program_notice(const std::string& program, PreloadNeed need) {
-  if (program.ends_with("litefs") || !lacks_loader(open_program(program))) return "";
+  if (program.ends_with("litefs") || loader_of(find_program(program)) != "") return "";
   return program + " is linked statically, and cannot load the preloaded library. " +
          (need == PreloadNeed::kRequired
               ? "Its own writes get 'database is locked', or do not wait for other nodes: use 'durability.at: "

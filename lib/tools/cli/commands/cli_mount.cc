@@ -62,8 +62,8 @@ Status take_file_flags(CliCall& call, ConfigSource& source) {
 
 Result<ConfigSource> source_of_replicate(CliCall& call) {
   const std::map<std::string, std::string> keys = {
-      {"data", "data.dir"}, {"endpoint", "backup.endpoint"}, {"region", "backup.region"}, {"addr", "http.addr"},
-      {"seed-from", "backup.seed-from"}, {"on-conflict", "data.on-conflict"}};
+      {"data", "data.dir"},  {"endpoint", "backup.endpoint"},   {"region", "backup.region"},
+      {"addr", "http.addr"}, {"seed-from", "backup.seed-from"}, {"on-conflict", "data.on-conflict"}};
   const size_t count = call.words().size() - call.words_behind_dashes();
   const bool has_directory = call.has("app-dir");
   if (has_directory && count != 1) return call.wrong("-app-dir goes with one URL, and no database's path");
@@ -88,8 +88,9 @@ Result<ConfigSource> source_of_replicate(CliCall& call) {
   TRY(take_file_flags(call, source));
   if (has_directory) return source;
   if (std::error_code unknown; std::filesystem::is_directory(call.words()[0], unknown))
-    return call.wrong(call.words()[0] + " is a directory; name a database, or a pattern such as 'DIRECTORY/*.db', "
-                                        "or put -app-dir before it");
+    return call.wrong(call.words()[0] +
+                      " is a directory; name a database, or a pattern such as 'DIRECTORY/*.db', "
+                      "or put -app-dir before it");
   const std::string path = without_sqlite_scheme(call.words()[0]);
   source.own_keys["serve.databases"] = has_wildcard(path) ? path : literal_pattern(path);
   return source;

@@ -19,6 +19,7 @@
 #include "sqlite/journal.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/files_service.h"
+#include "tools/daemon/program_file.h"
 
 namespace litefs {
 namespace {
@@ -133,19 +134,8 @@ bool is_this_machine(const std::string& host) {
 
 std::vector<std::string> with_absolute_program(std::vector<std::string> command) {
   if (command.empty()) return command;
-  std::string& program = command.front();
-  if (program.find('/') != std::string::npos) {
-    if (access(program.c_str(), X_OK) == 0) program = absolute_path(program);
-    return command;
-  }
-  const char* const path = secure_getenv("PATH");
-  std::istringstream directories(path ? path : "");
-  for (std::string directory; std::getline(directories, directory, ':');) {
-    const std::string candidate = absolute_path((std::filesystem::path(directory) / program).string());
-    if (access(candidate.c_str(), X_OK) != 0) continue;
-    program = candidate;
-    break;
-  }
+  if (std::string found = find_program(command.front()); access(found.c_str(), X_OK) == 0)
+    command.front() = std::move(found);
   return command;
 }
 

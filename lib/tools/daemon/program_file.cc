@@ -1,0 +1,50 @@
+#include "tools/daemon/program_file.h"
+
+#include <elf.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <sstream>
+
+#include "env/descriptor.h"
+#include "tools/daemon/cli_config.h"
+
+namespace litefs {
+
+std::string find_program(const std::string& word) {
+  std::error_code unknown;
+  if (word.find('/') != std::string::npos)
+    return std::filesystem::is_regular_file(word, unknown) ? absolute_path(word) : "";
+  const char* const path = secure_getenv("PATH");
+  std::istringstream directories(path ? path : "/bin:/usr/bin");
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    const std::string candidate = std::filesystem::path(directory) / word;
+    if (std::filesystem::is_regular_file(candidate, unknown) && access(candidate.c_str(), X_OK) == 0)
+      return absolute_path(candidate);
+  }
+  return "";
+}
+
+std::optional<std::string> loader_of(const std::string& path) {
+  const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  Elf64_Ehdr header{};
+  if (pread(file.get(), &header, sizeof header, 0) != sizeof header || memcmp(header.e_ident, ELFMAG, SELFMAG) != 0 ||
+      header.e_ident[EI_CLASS] != ELFCLASS64)
+    return std::nullopt;
+  for (size_t i = 0; i < header.e_phnum; ++i) {
+    Elf64_Phdr part{};
+    if (pread(file.get(), &part, sizeof part, static_cast<off_t>(header.e_phoff + i * sizeof part)) != sizeof part)
+      return std::nullopt;
+    if (part.p_type != PT_INTERP) continue;
+    std::array<char, 512> name{};
+    if (pread(file.get(), name.data(), name.size() - 1, static_cast<off_t>(part.p_offset)) <= 0) return std::nullopt;
+    return name.data();
+  }
+  return "";
+}
+
+}  // namespace litefs

@@ -1,0 +1,14 @@
+// What the file of a command's program tells before it runs. Thread rule: any thread that may wait for the disk.
+#pragma once
+
+#include <optional>
+#include <string>
+
+namespace litefs {
+
+// The absolute path at which execvp() finds it. Empty: there is none.
+std::string find_program(const std::string& word);
+// The path of its dynamic loader. Empty: it is static. Nothing: it is no ELF file, or cannot be read.
+std::optional<std::string> loader_of(const std::string& path);
+
+}  // namespace litefs
