@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <functional>
 
-#include "base/file_choice.h"
 #include "db/apply/replica_files.h"
 #include "db/capture/prepared_commit.h"
 #include "db/lifecycle/lifecycle.h"
@@ -13,17 +12,9 @@ namespace litefs {
 namespace {
 
 // To promote so many evicted databases takes about as long as the election.
-constexpr size_t kIdleAtOnceMax = 256;
+constexpr size_t kEvictedAtOnceMax = 256;
 constexpr std::chrono::milliseconds kClaimAgainAfter{1};
 constexpr int kClaimTriesMax = 100;
-
-// Nothing waits for its promotion: it shows all of its log, and only applications write it.
-bool is_idle(const std::shared_ptr<Database>& database) {
-  if (database->is_resting()) return true;
-  const DatabaseInfo info = database->info();
-  return database->is_replica() && info.state == DatabaseState::kReady && info.position == info.received &&
-         info.name != kArchiveName;
-}
 
 }  // namespace
 
@@ -47,15 +38,9 @@ std::string DatabaseRoles::held_back() {
   return "";
 }
 
-bool DatabaseRoles::claim(const std::string& name, Claim why) {
+bool DatabaseRoles::claim(const std::string& name) {
   MutexLock lock(mutex_);
-  return claimed_.try_emplace(name, why).second;
-}
-
-bool DatabaseRoles::is_lent(const std::string& name) {
-  MutexLock lock(mutex_);
-  const auto found = claimed_.find(name);
-  return found != claimed_.end() && found->second == Claim::kLoan;
+  return claimed_.insert(name).second;
 }
 
 void DatabaseRoles::release(const std::string& name) {
@@ -81,7 +66,7 @@ bool DatabaseRoles::is_reserved(const std::string& name) {
 
 Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoch) {
   const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
-  if (gate_.is_paused(database->name()) || !claim(database->name(), Claim::kLoan)) return busy;
+  if (gate_.is_paused(database->name()) || !claim(database->name())) return busy;
   if (!database->exists() && is_reserved(database->name())) {
     release(database->name());
     return Error(ErrorCode::kBusy, "it is being created");
@@ -113,7 +98,7 @@ void DatabaseRoles::promote_now(const std::string& name) {
       if (const Epoch now = epoch(); now.value != 0) static_cast<void>(align(database, now).ok());  // align() reports
       return release(name);
     }
-    if (is_lent(name)) return;  // that may take long
+    if (!database->is_resting()) return;  // it may be lent, and for long
     env_.runtime.sleep_for(kClaimAgainAfter);
   }
 }
@@ -123,10 +108,9 @@ Status DatabaseRoles::align() {
   Status all;
   if (std::exchange(listed_, asked) != asked) due_ = store_.all();
   std::vector<std::shared_ptr<Database>> due = std::exchange(due_, {});
-  if (std::exchange(puts_off_idle_, false)) {
-    const auto idle = std::ranges::stable_partition(due, std::not_fn(is_idle));
-    if (idle.size() > kIdleAtOnceMax) due_.assign(idle.begin(), idle.end());
-    std::ranges::stable_partition(due_, std::not_fn(&Database::is_resting));  // the open ones are written sooner
+  if (std::exchange(puts_off_evicted_, false)) {
+    const auto evicted = std::ranges::stable_partition(due, std::not_fn(&Database::is_resting));
+    if (evicted.size() > kEvictedAtOnceMax) due_.assign(evicted.begin(), evicted.end());
     due.resize(due.size() - due_.size());
     if (!due_.empty()) late_epoch_ = epoch();
   }

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <map>
+#include <set>
 
 #include "base/repeat_log.h"
 #include "node/primary/commit_gate.h"
@@ -49,8 +50,8 @@ class DatabaseRoles {
   // Tries each database once that has not been in its role since set_due(). The error names one that is not in its
   // role.
   Status align();
-  // If very many databases are idle, the next align() leaves those to the one after it. By align()'s thread.
-  void put_off_idle() { puts_off_idle_ = true; }
+  // If very many databases are evicted, the next align() leaves those to the one after it. By align()'s thread.
+  void put_off_evicted() { puts_off_evicted_ = true; }
   // Promotes a database that align() has not come to yet. Any thread that may wait for the disk.
   void promote_now(const std::string& name);
   // A database that is still a replica's, and does not show all of its log; empty: there is none.
@@ -65,10 +66,8 @@ class DatabaseRoles {
 
  private:
   Status align(const std::shared_ptr<Database>& database, Epoch epoch);
-  enum class Claim { kRoleChange, kLoan };
   // False: another thread is changing its role, or it is lent.
-  bool claim(const std::string& name, Claim why = Claim::kRoleChange);
-  bool is_lent(const std::string& name);
+  bool claim(const std::string& name);
   void release(const std::string& name);
   bool is_reserved(const std::string& name);
 
@@ -84,11 +83,11 @@ class DatabaseRoles {
   std::atomic<uint64_t> aligned_{0};
   std::vector<std::shared_ptr<Database>> due_;  // of all that there were when asked_ was listed_
   std::optional<uint64_t> listed_;
-  bool puts_off_idle_ = false;
-  std::atomic<Epoch> late_epoch_{};  // in which idle databases are promoted after the node has begun to take writes
+  bool puts_off_evicted_ = false;
+  std::atomic<Epoch> late_epoch_{};  // in which evicted databases are promoted after the node has begun to take writes
   RepeatLog repeats_;
   Mutex mutex_;  // a leaf
-  std::map<std::string, Claim> claimed_ GUARDED_BY(mutex_);
+  std::set<std::string> claimed_ GUARDED_BY(mutex_);
   std::map<std::string, int64_t> reserved_until_ns_ GUARDED_BY(mutex_);
 };
 

@@ -95,7 +95,7 @@ Status PrimaryActivation::take_writes() {
   // Each plain file has a lock to exchange. A writer with the library has that done for its database at once.
   const ServeOptions& serve = parts_.options.program.serve;
   if (serve.is_on && serve.offers_preload && machine_.state.role() == NodeRole::kCatchingUp)
-    parts_.databases.put_off_idle();
+    parts_.databases.put_off_evicted();
   // The tick goes on with it.
   const bool is_aligned = machine_.jobs.align_for(RoleJobs::kAlignMs).ok();
   if (!is_aligned && machine_.state.role() == NodeRole::kCatchingUp && parts_.elects()) TRY(wait_shown());
