@@ -1,5 +1,7 @@
 #include "db/open_databases.h"
 
+#include <algorithm>
+
 #include "db/lifecycle/lifecycle.h"
 
 namespace litefs {
@@ -35,21 +37,28 @@ std::vector<std::shared_ptr<Database>> OpenDatabases::all() {
 OpenDatabases::Look OpenDatabases::next() {
   const int64_t now_ns = clock_.monotonic_ns();
   MutexLock lock(mutex_);
-  if (queue_.size() <= max_) return {};
+  if (!has_surplus()) return {};
   queue_.splice(queue_.end(), queue_, queue_.begin());
   Open& open = queue_.back();
   const bool was_used = open.database->lifecycle().take_used();
   if (was_used) open.used_ns = now_ns;
   // One that was used since the last look has another round in any case.
   const bool is_kept = open.came_back && queue_.size() <= recent_max_ && now_ns - open.used_ns < kUnusedNs;
-  const bool is_unused = !was_used && !is_kept;
+  const bool is_recent = queue_.size() <= max_ && now_ns - open.used_ns < kBrieflyNs;
+  const bool is_unused = open.was_found_unused = !was_used && !is_kept && !is_recent;
   if (is_unused) unused_ns_[open.database.get()] = now_ns;
   return {open.database, is_unused};
 }
 
+// One that was found unused and is still open has a connection, and is not worth another try.
+bool OpenDatabases::has_surplus() const {
+  return queue_.size() > max_ ||
+         (unused_ns_.size() > kManyResting && !std::ranges::all_of(queue_, &Open::was_found_unused));
+}
+
 bool OpenDatabases::are_too_many() {
   MutexLock lock(mutex_);
-  return queue_.size() > max_;
+  return has_surplus();
 }
 
 void OpenDatabases::make_room(size_t looks_max) {

@@ -7,6 +7,8 @@
 // and opened again each time; and where descriptors are short only those that are in use. So to make or to read
 // thousands of databases, each once, keeps none of them open.
 //
+// Where very many rest, the last ones stay open only for some seconds, as each would add to the time of a failover.
+//
 // Thread rule: any thread. The mutex is a leaf.
 #pragma once
 
@@ -31,6 +33,9 @@ class OpenDatabases {
   // What one of them holds at most.
   static constexpr size_t kFilesEach = 10;
   static constexpr int64_t kUnusedNs = 30'000'000'000;
+  // With more that rest, a database stays open for kBrieflyNs after its last use.
+  static constexpr size_t kManyResting = 1000;
+  static constexpr int64_t kBrieflyNs = 2'000'000'000;
 
   explicit OpenDatabases(Clock& clock) : clock_(clock) {}
 
@@ -53,6 +58,7 @@ class OpenDatabases {
     std::shared_ptr<Database> database;
     int64_t used_ns;  // as was seen at a look
     bool came_back;
+    bool was_found_unused = false;
   };
   struct Look {
     std::shared_ptr<Database> database;  // null: there is room
@@ -60,6 +66,7 @@ class OpenDatabases {
   };
   // At the one that was looked at least recently, which is the last from now on.
   Look next();
+  bool has_surplus() const REQUIRES(mutex_);
 
   Clock& clock_;
   std::atomic<size_t> max_{kMax};
