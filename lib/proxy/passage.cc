@@ -410,7 +410,8 @@ void Passage::upstream_failed(const Error& error) {
     phase_ = Phase::kUnsent;
     return route();
   }
-  if (phase_ == Phase::kSent && client_.number != 0 && upstream->may_have_been_stale() && upstream->is_request_unread())
+  if (phase_ == Phase::kSent && client_.number != 0 && !is_streaming_ && upstream->may_have_been_stale() &&
+      upstream->is_request_unread())
     return pass_on_close();
   // A node that has been silent for so long would not answer a withdrawal either.
   if (phase_ != Phase::kSent || upstream->open_ticket() == 0 || error.code() == ErrorCode::kTimedOut)

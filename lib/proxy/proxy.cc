@@ -161,7 +161,8 @@ void LoopProxy::handle(const HttpExchangePtr& exchange, Passage::From from) {
   const std::string path = request.path();
   const bool reads = is_get_or_head(request);
   Passage::Kind kind = Passage::Kind::kWrite;
-  const bool is_local = matches_path(options_.passthrough, path) || (reads && request.headers.find(kLocalHeader));
+  const bool is_probe = reads && request.headers.find(kLocalHeader) && !request.headers.find("X-Forwarded-For");
+  const bool is_local = is_probe || matches_path(options_.passthrough, path);
   if (from == Passage::From::kClient && !options_.standby && is_local) {
     kind = Passage::Kind::kPassthrough;
   } else if (reads && path == kProxyHealthPath) {

@@ -44,6 +44,7 @@ void Upstream::send_head(RequestHead& request) {
   CHECK(is_ready());
   phase_ = Phase::kAsked;
   read_before_request_ = stream_->bytes_read();
+  written_before_request_ = stream_->bytes_written();
   parser_.set_answers_head(request.method == "HEAD");
   request.headers.remove(kTicketHeader);
   if (destination_.is_node) request.headers.add(kTicketHeader, std::to_string(ticket_));
@@ -80,13 +81,13 @@ void Upstream::received(ByteView data) {
 
 // The kernel resets a connection that is closed with unread bytes, and acknowledges none that come after the close.
 void Upstream::peer_ended() {
-  is_request_unread_ = stream_->has_unacknowledged_bytes();
+  has_unread_bytes_ = stream_->has_unacknowledged_bytes();
   stream_->close();
   closed({});
 }
 
 void Upstream::closed(const Status& why) {
-  if (!why.ok() && !destination_.is_node) is_request_unread_ = true;
+  if (!why.ok() && !destination_.is_node) has_unread_bytes_ = true;
   if (phase_ == Phase::kConnecting && (why.ok() || why.error().code() != ErrorCode::kInvalid)) {
     return fail(Error(ErrorCode::kUnavailable, "that node starts, stops, or has no proxy in its configuration"));
   }

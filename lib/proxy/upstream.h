@@ -66,8 +66,12 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
   bool may_have_been_stale() const {
     return read_before_request_ > sizeof kProxyGreeting && stream_->bytes_read() == read_before_request_;
   }
-  // Whether the application has closed the connection without reading the whole request.
-  bool is_request_unread() const { return is_request_unread_ && stream_->bytes_read() == read_before_request_; }
+  // Whether the application has closed the connection without reading any of the request. That is known only of a short
+  // one, of which a server's first read takes all.
+  bool is_request_unread() const {
+    return has_unread_bytes_ && stream_->bytes_read() == read_before_request_ &&
+           stream_->bytes_written() - written_before_request_ <= kFirstReadBytesMin;
+  }
   bool awaits_first_answer() const { return phase_ != Phase::kOver && (!stream_ || stream_->bytes_read() == 0); }
   // Some applications take a body that they do not read for a further request, and answer that. So a connection that
   // has carried a body serves no other client.
@@ -82,6 +86,7 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
  private:
   enum class Phase { kConnecting, kReady, kAsked, kOver };
   static constexpr int64_t kConnectMs = 4000;
+  static constexpr uint64_t kFirstReadBytesMin = 4096;
 
   void connected(Result<std::unique_ptr<Stream>> stream);
   void become_ready();
@@ -99,9 +104,10 @@ class Upstream : public std::enable_shared_from_this<Upstream> {
   HttpParser parser_{HttpParser::Kind::kResponses};
   Phase phase_ = Phase::kConnecting;
   uint64_t read_before_request_ = 0;
+  uint64_t written_before_request_ = 0;
   uint64_t ticket_ = 0;
   bool is_interim_ = false;
-  bool is_request_unread_ = false;
+  bool has_unread_bytes_ = false;
 };
 
 class UpstreamPool {

@@ -49,7 +49,8 @@ TEST_CASE("a response may have the flaws that browsers accept, and a request may
   const std::string start = "HTTP/1.1 200 OK\r\n", chunked = "Transfer-Encoding: chunked\r\n";
   const auto read = [](const std::string& text) { return read_in_any_pieces(text, HttpParser::Kind::kResponses); };
   CHECK(read("HTTP/1.1 200 OK\nContent-Length: 1\n\na") == start + "Content-Length: 1\r\n\r\na<end>");
-  CHECK(read(start + "Content-Length: 9\r\n" + chunked + "\r\n1 \t\r\na\r\n1;x\nb\r\n0 \r\nT: u\r\n\r\n" + start + "\r\n") ==
+  const std::string chunks = "\r\n1 \t\r\na\r\n1;x\nb\r\n0 \r\nT: u\r\n\r\n";
+  CHECK(read(start + "Content-Length: 9\r\n" + chunked + chunks + start + "\r\n") ==
         start + chunked + "\r\nab<end>" + start + "\r\n<open>");
   CHECK(read(start + "A: b\1c" + '\0' + "d\r\n\r\n") == start + "A: b\1c d\r\n\r\n<open>");
   for (const std::string rest : {"A: b\rC: d\r\n\r\n", "A\1: b\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n1 1\r\n"})

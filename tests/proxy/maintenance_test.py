@@ -64,7 +64,7 @@ class Handoff(Watched):
         self.assertTrue(listens(standby.app_port))
 
     def test_it_is_taken_back_if_the_application_exits_or_answers_with_errors(self):
-        primary, standby, _ = self.standbys(3, **{"health-timeout": "1s"})
+        primary, standby, _ = self.standbys(3, **{"health-timeout": "3s"})
         self.assert_taken_back(primary, standby, "broken", "exited with code 1, after the line 'a library is missing'")
         self.assert_taken_back(primary, standby, "down", "GET / gives status 500")
         self.assert_hands_off(primary, standby)
@@ -73,7 +73,18 @@ class Handoff(Watched):
         primary, standby = self.standbys(2, lease="static")
         for node in primary, standby:
             (node.directory / "down").touch()
-        self.assert_hands_off(primary, standby)
+        until(lambda: primary.litefs("handoff").returncode == 0)  # the primary gives its own page three seconds
+        self.assertTrue(listens(standby.app_port))
+
+    def test_a_promotion_ends_the_wait_for_an_application_that_hangs(self):
+        primary, standby = self.standbys(2, lease="static", health={"start-timeout": "1h"})
+        (standby.directory / "down").touch()
+        handoff = later(primary.litefs, "handoff")
+        standby.until_logged("it was asked")
+        make_primary(primary)
+        self.assertIn("another command has ended the wait", handoff.result().stderr)
+        self.succeeds(primary, "app", "stop")
+        self.assertIn("the application is stopped", primary.litefs("handoff").stderr)
 
     def test_a_health_url_decides_and_a_stopped_application_is_not_waited_for(self):
         primary, standby, _ = self.standbys(3, health={"health-timeout": "1h"})

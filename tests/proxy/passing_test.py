@@ -175,6 +175,7 @@ class Passing(ProxyCase):
         primary, replica = self.proxied(2, {"always-forward": ["/"]})
         self.assertEqual([ask(replica, "/", method, headers={"Litefs-Local": "1"}).node for method in ("GET", "POST")],
                          [replica.name, primary.name])
+        self.assertEqual(ask(replica, "/", headers={"Litefs-Local": "1", "X-Forwarded-For": "::2"}).node, primary.name)
 
     def test_the_application_may_listen_on_a_socket_in_a_directory(self):
         node, = self.proxied(1, {"target": f"unix:{self.top}/app.sock"}, app=None)

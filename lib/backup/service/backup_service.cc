@@ -167,9 +167,10 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
     const uint64_t before_bytes = counters_.uploaded_bytes;
     const Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
-    const bool is_futile =
-        !stored.ok() && stored.error().code() == ErrorCode::kTimedOut && counters_.uploaded_bytes == before_bytes;
-    if (is_futile && node_.load()->is_stopping()) ending_.futile_ms += wait.timeout_ms;
+    const bool is_futile = !stored.ok() && stored.error().code() == ErrorCode::kTimedOut &&
+                           counters_.uploaded_bytes == before_bytes && !trouble_.reason().empty();
+    if (is_futile && node_.load()->is_stopping())
+      ending_.futile_ms = std::min(wait.timeout_ms, setup_.options.stop_timeout_ms / 2);
     if (ending_.is_abandoned) return {};  // the lease is not to wait for what cannot be read any more
     TRY(stored);
     // A directory that was moved away is made again by the next pack, and that pack alone restores

@@ -16,8 +16,7 @@
 //           "*" stands for the unknown nodes of a cluster that has begun empty, with etcd or Consul
 //   first   16 hex digits: the digest of the databases that the cluster has begun with (evidence.h). Only with `late`
 //   home    the primary's home region (home.h); in decimal the returns to it since one has lasted; then whom an
-//   operator
-//           has chosen: 0 nobody, 1 this primary, 2 its successor. May be missing
+//           operator has chosen: 0 nobody, 1 this primary, 2 its successor. May be missing
 //   at-home the id of a candidate in that region
 //   held    1: an operator has stopped the application (standby_server.h). May be missing
 //

@@ -1,13 +1,14 @@
 #include "node/failover/application_check.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace litefs {
 namespace {
 
 // An application that nothing can ask counts as started when it has run for so long.
 constexpr int64_t kRunsForMs = 2000;
-constexpr int64_t kUsualStatusMaxMs = 1000;
+constexpr int64_t kUsualStatusMaxMs = 3000;
 // A successor that tells nothing for so long has no port, or is of a release before 0.4.0.
 constexpr int64_t kUnheardMaxMs = 10'000;
 constexpr int kInternalError = 500;
@@ -24,8 +25,8 @@ HostPort own_proxy(HostPort listen) {
 
 }  // namespace
 
-ApplicationCheck::ApplicationCheck(const RoleParts& parts, RoleMachine& machine, const std::atomic<bool>& is_cancelled)
-    : parts_(parts), machine_(machine), is_cancelled_(is_cancelled) {
+ApplicationCheck::ApplicationCheck(const RoleParts& parts, RoleMachine& machine, std::function<Status()> interruption)
+    : parts_(parts), machine_(machine), interruption_(std::move(interruption)) {
   parts_.access.run([this] {
     for (const TimelineEvent& event : machine_.settings().situation().timeline) exits_[event.id] = event.count;
   });
@@ -51,61 +52,76 @@ bool ApplicationCheck::works_here() {
     if (!probe_)
       probe_ = std::make_unique<HealthProbe>(parts_.threads.loop, HealthProbe::Target{proxy.target, "/", 4000});
     probe_->poll();
-    usual_status_ = probe_->status();
-    return usual_status_ != 0;
+    fails_usually_ = probe_->status() == kInternalError;
+    return probe_->status() != 0;
   });
   parts_.access.run([this] { probe_.reset(); });
   return true;
 }
 
-Status ApplicationCheck::wait_for_successor() {
-  NodeId successor;
-  parts_.access.run([&] { successor = machine_.tracker().primary().node; });
-  return wait_on(successor);
+Status ApplicationCheck::wait_here() {
+  node_ = {parts_.node.node(), parts_.options.hostname, ""};
+  return wait();
 }
 
-Status ApplicationCheck::wait_on(NodeId node) {
+Status ApplicationCheck::wait_for_successor() {
+  parts_.access.run([this] { node_ = machine_.tracker().primary(); });
+  return wait();
+}
+
+Status ApplicationCheck::wait() {
   std::optional<Status> verdict;
   parts_.access.wait(parts_.options.application.start_timeout_ms, [&] {
-    verdict = is_cancelled_ ? Error(ErrorCode::kCancelled, "the node stops") : look(node);
+    verdict = look();
+    if (const Status goes_on = interruption_(); !verdict && !goes_on.ok()) verdict = goes_on;
     return verdict.has_value();
   });
   return verdict.value_or(not_started(lack_ + " after application.start-timeout"));
 }
 
-bool ApplicationCheck::has_lasted(std::optional<int64_t>& since_ms, int64_t time_ms) const {
+bool ApplicationCheck::has_lasted(bool holds, std::optional<int64_t>& since_ms, int64_t time_ms) const {
   const int64_t now_ms = parts_.threads.loop.now_ms();
-  since_ms = since_ms.value_or(now_ms);
-  return now_ms - *since_ms >= time_ms;
+  since_ms = holds ? std::optional(since_ms.value_or(now_ms)) : std::nullopt;
+  return holds && now_ms - *since_ms >= time_ms;
 }
 
-std::optional<Status> ApplicationCheck::look(NodeId node) {
+std::optional<Status> ApplicationCheck::look() {
   const Situation situation = machine_.settings().situation();
   for (const TimelineEvent& event : situation.timeline) {
-    if (event.kind != event_kind::kExit || event.node != node || exits_[event.id] == event.count) continue;
+    if (event.kind != event_kind::kExit || event.node != node_.node || exits_[event.id] == event.count) continue;
     return not_started(event.what + (event.output.empty() ? "" : ", after the line '" + event.output.back() + "'"));
   }
+  const bool is_here = node_.node == parts_.node.node(), leads = machine_.role() == NodeRole::kPrimary;
+  const LeasePeer& primary = machine_.tracker().primary();
+  const bool has_moved = is_here ? machine_.role() == NodeRole::kReplica : leads || primary.node != node_.node;
+  // The exit that has caused the move may be on the way.
+  if (has_lasted(has_moved, times_.moved_ms, kRunsForMs)) {
+    if (is_here || leads) return not_started("that node has lost the role meanwhile");
+    if (!machine_.reaches_primary()) return std::nullopt;
+    node_ = primary;
+    times_ = {};
+    probe_.reset();
+  }
+  if (has_moved) return std::nullopt;
+  const auto told = std::ranges::find(situation.nodes, node_.node, &NodeSummary::node);
+  return look_at_stage(told != situation.nodes.end() && told->is_primary ? &*told : nullptr);
+}
+
+std::optional<Status> ApplicationCheck::look_at_stage(const NodeSummary* told) {
   const Options& options = parts_.options;
-  const bool is_here = node == parts_.node.node();
-  const bool has_moved_on = is_here
-                                ? machine_.role() == NodeRole::kReplica
-                                : machine_.role() == NodeRole::kPrimary || machine_.tracker().primary().node != node;
-  if (has_moved_on && has_lasted(unheard_ms_, kRunsForMs)) return not_started("that node has lost the role meanwhile");
-  if (has_moved_on) return std::nullopt;  // its exit may be on the way
-  const auto told = std::ranges::find(situation.nodes, node, &NodeSummary::node);
-  const bool is_heard = told != situation.nodes.end() && told->is_primary;
-  const std::optional<GuardStage> stage =
-      is_heard && told->standby ? std::optional(told->standby->stage) : std::nullopt;
+  const std::optional<GuardStage> stage = told && told->standby ? std::optional(told->standby->stage) : std::nullopt;
+  times_.was_heard = times_.was_heard || told;
   lack_ = stage == GuardStage::kStarting ? "it has not passed application.health-url" : "it has not started";
   if (stage == GuardStage::kHealthy) return Status();
-  if (stage == GuardStage::kAbsent && has_lasted(failing_ms_, kUnheardMaxMs))
+  if (has_lasted(stage == GuardStage::kAbsent, times_.unguarded_ms, kUnheardMaxMs))
     return not_started("its guard does not run");
-  if (stage && stage != GuardStage::kRunning) return std::nullopt;
-  if (!is_heard && !has_lasted(unheard_ms_, kUnheardMaxMs)) return std::nullopt;
+  const bool may_run =
+      told ? !stage || stage == GuardStage::kRunning : has_lasted(!times_.was_heard, times_.unheard_ms, kUnheardMaxMs);
   // Such a proxy would not pass the request to another node.
-  const bool keeps_request = !is_here && (options.proxy.fly_replay || options.lease.promotes_on_write);
-  if (options.proxy.standby && !keeps_request) return look_at_proxy();
-  return has_lasted(running_ms_, kRunsForMs) ? std::optional(Status()) : std::nullopt;
+  const bool keeps_request =
+      node_.node != parts_.node.node() && (options.proxy.fly_replay || options.lease.promotes_on_write);
+  if (options.proxy.standby && !keeps_request) return may_run ? look_at_proxy() : std::nullopt;
+  return has_lasted(may_run, times_.running_ms, kRunsForMs) ? std::optional(Status()) : std::nullopt;
 }
 
 std::optional<Status> ApplicationCheck::look_at_proxy() {
@@ -117,10 +133,9 @@ std::optional<Status> ApplicationCheck::look_at_proxy() {
   }
   probe_->poll();
   const int status = probe_->status();
-  if (is_sign_of_life(status) || (status != 0 && status == usual_status_)) return Status();
+  if (is_sign_of_life(status) || (status == kInternalError && fails_usually_)) return Status();
   lack_ = status == 0 ? "it has not answered GET /" : "GET / gives status " + std::to_string(status);
-  if (status != kInternalError) failing_ms_.reset();
-  if (status != kInternalError || !has_lasted(failing_ms_, timeout_ms)) return std::nullopt;
+  if (!has_lasted(status == kInternalError, times_.failing_ms, timeout_ms)) return std::nullopt;
   return not_started(lack_ + "; if that is as it should be, set application.health-url");
 }
 

@@ -6,8 +6,8 @@
 // Thread rule: one thread, which is not the loop's.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,35 +19,46 @@ namespace litefs {
 
 class ApplicationCheck {
  public:
-  // Exits before this call do not count. A wait ends with `is_cancelled`.
-  ApplicationCheck(const RoleParts& parts, RoleMachine& machine, const std::atomic<bool>& is_cancelled);
+  // Exits before this call do not count. A wait ends with the error of `interruption`.
+  ApplicationCheck(const RoleParts& parts, RoleMachine& machine, std::function<Status()> interruption);
   ~ApplicationCheck();
   ApplicationCheck(const ApplicationCheck&) = delete;
   ApplicationCheck& operator=(const ApplicationCheck&) = delete;
 
   // Whether each node is meant to have such an application.
   bool is_configured() const;
-  // Whether it runs on this primary now. A status that it gives to "GET /" is good enough from then on.
+  // Whether it runs on this primary now. If "GET /" gives 500 here, that is good enough from then on.
   bool works_here();
   // These two wait for application.start-timeout at most.
-  Status wait_here() { return wait_on(parts_.node.node()); }
+  Status wait_here();
+  // Follows the role if that moves on to a third node.
   Status wait_for_successor();
+  // Of the node that was looked at last.
+  const std::string& hostname() const { return node_.hostname; }
 
  private:
-  Status wait_on(NodeId node);
+  // When each condition has begun to hold.
+  struct Times {
+    std::optional<int64_t> moved_ms, unheard_ms, unguarded_ms, running_ms, failing_ms;
+    bool was_heard = false;
+  };
+
+  Status wait();
   // Nothing: it is too early to tell. On the loop's thread.
-  std::optional<Status> look(NodeId node);
+  std::optional<Status> look();
+  std::optional<Status> look_at_stage(const NodeSummary* told);
   std::optional<Status> look_at_proxy();
-  bool has_lasted(std::optional<int64_t>& since_ms, int64_t time_ms) const;
+  bool has_lasted(bool holds, std::optional<int64_t>& since_ms, int64_t time_ms) const;
 
   const RoleParts& parts_;
   RoleMachine& machine_;
-  const std::atomic<bool>& is_cancelled_;
+  const std::function<Status()> interruption_;
   std::map<uint64_t, uint64_t> exits_;  // the counts of earlier ones, by their events' ids
   std::unique_ptr<HealthProbe> probe_;  // the loop's
-  int usual_status_ = 0;
+  LeasePeer node_;
+  bool fails_usually_ = false;
   std::string lack_;  // what the last look has missed
-  std::optional<int64_t> running_ms_, failing_ms_, unheard_ms_;
+  Times times_;
 };
 
 }  // namespace litefs

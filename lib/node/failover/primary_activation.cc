@@ -41,7 +41,9 @@ Status PrimaryActivation::run() {
   parts_.gate.forget_doubts();
   // One that still captures stands where it does, and can fetch nothing.
   if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
-  const Decision decision = TRY(Candidacy(parts_, machine_.replica, std::move(terms)).run());
+  const bool holds_application = terms.roster.holds_application;
+  Decision decision = TRY(Candidacy(parts_, machine_.replica, std::move(terms)).run());
+  decision.roster.holds_application = holds_application;  // also if force has begun the roster anew
   term_->run([&] { calls_.decided(decision.reason); });
   TRY(machine_.settings.before_writes());
   if (parts_.elects()) TRY(establish(decision.roster));

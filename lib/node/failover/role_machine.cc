@@ -461,7 +461,7 @@ void RoleMachine::announce() {
   if (term->is_over()) return;  // one of them has seen a higher epoch
   set_role(NodeRole::kPrimary);
   standby_.check_suspension(term->lease());
-  if (state_.keeper()) standby_.set_held(state_.keeper()->holds_application());
+  standby_.set_held(state_.keeper() && state_.keeper()->holds_application());
   if (!state_.is_stopping()) standby_.start();
   if (standby_.is_suspended()) jobs_.post([this] { standby_.resume(); });
   settings_.ready();
@@ -547,6 +547,9 @@ void RoleMachine::hand_off(const std::string& name, const LeaseDone& done, const
   if (state_.is_handing_off()) return done(Error(ErrorCode::kBusy, wire::Handoff::kLater));
   if (!state_.holds_lease()) return done(Error(ErrorCode::kReadOnly, "this node is not the primary"));
   if (is_called(lease_.self(), name)) return done(Error(ErrorCode::kInvalid, "'" + name + "' is this node"));
+  // Only an elected lease tells the successor of that.
+  if (standby_.is_held() && !parts_.elects())
+    return done(Error(ErrorCode::kInvalid, "the application is stopped; run 'litefs app start' first"));
   if (outage_.is_store_away())
     return done(Error(ErrorCode::kUnavailable, "the lease cannot pass: " + lease_.backend().trouble()));
   state_.begin_handoff();

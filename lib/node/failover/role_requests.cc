@@ -23,6 +23,8 @@ constexpr int64_t kPassMaxMs = 10'000;
 constexpr int64_t kEpochsMaxMs = 1000;
 constexpr int64_t kTurnPauseMs = 200;
 constexpr int64_t kTakeBackMaxMs = 60'000;
+constexpr const char* kWhereToHandOff = "hand off %, or run 'litefs promote' on the successor";
+constexpr const char* kWhereToControl = "run this %";
 // Longer than any sleep of SQLite's busy handler.
 constexpr std::chrono::seconds kRefusalLasts{2};
 // Beyond the election timeout: how long a command waits for raft's voters to be heard.
@@ -50,6 +52,30 @@ void RoleRequests::post(Done done, std::function<Result<std::string>()> request)
   };
   if (thread_.try_post(job)) return;
   done(is_stopping_ ? node_stops() : Error(ErrorCode::kUnavailable, "no thread can be started for the request"));
+}
+
+// For what an operator asks. That may be the way out of a start that hangs, so it ends a wait for the application.
+void RoleRequests::post_command(Done done, std::function<Result<std::string>()> request) {
+  ++waiting_commands_;
+  const auto count_out = [this, is_counted = std::make_shared<bool>(true)] {
+    if (std::exchange(*is_counted, false)) --waiting_commands_;
+  };
+  const auto answer = [count_out, done = std::move(done)](const Result<std::string>& result) {
+    count_out();
+    done(result);
+  };
+  post(answer, [count_out, request = std::move(request)] {
+    count_out();
+    return request();
+  });
+}
+
+std::function<Status()> RoleRequests::interruption() {
+  return [this]() -> Status {
+    if (is_stopping_) return node_stops();
+    return waiting_commands_ == 0 ? Status()
+                                  : Error(ErrorCode::kCancelled, "another command has ended the wait for it");
+  };
 }
 
 bool RoleRequests::wait(int64_t max_ms, const std::function<bool()>& holds) {
@@ -86,7 +112,7 @@ Roster::Home::Choice RoleRequests::note_choice(Roster::Home::Choice choice) {
 // ---- promote ----
 
 void RoleRequests::promote(bool force, Done done) {
-  post(std::move(done), [this, force]() -> Result<std::string> {
+  post_command(std::move(done), [this, force]() -> Result<std::string> {
     TRY(become_primary(force));
     if (force && parts_.env.backup) parts_.env.backup->take_over();
     note_choice(Roster::Home::Choice::kPrimary);
@@ -300,12 +326,13 @@ Status RoleRequests::check_majority(int64_t max_ms) {
 // ---- handoff ----
 
 void RoleRequests::hand_off(const std::string& name, Done done) {
-  post(std::move(done), [this, name] { return pass_lease(name); });
+  // A refusal must not end the wait of a handoff that is under way.
+  if (machine_.role() == NodeRole::kReplica) return done(not_primary(kWhereToHandOff));
+  post_command(std::move(done), [this, name] { return pass_lease(name); });
 }
 
 // `advice` has "%" for the primary's place.
-Status RoleRequests::check_is_primary(const std::string& advice) {
-  if (machine_.role() == NodeRole::kPrimary) return {};
+Error RoleRequests::not_primary(const std::string& advice) {
   const std::string primary = machine_.primary_hostname();
   const std::string place = primary.empty() ? "there" : "on '" + primary + "'";
   return Error(ErrorCode::kReadOnly,
@@ -313,9 +340,9 @@ Status RoleRequests::check_is_primary(const std::string& advice) {
 }
 
 Result<std::string> RoleRequests::pass_lease(const std::string& name) {
-  TRY(check_is_primary("hand off %, or run 'litefs promote' on the successor"));
-  ApplicationCheck check(parts_, machine_, is_stopping_);
-  const bool is_checked = check.is_configured() && !machine_.application().is_held;
+  if (machine_.role() != NodeRole::kPrimary) return not_primary(kWhereToHandOff);
+  ApplicationCheck check(parts_, machine_, interruption());
+  const bool is_held = machine_.application().is_held, is_checked = check.is_configured() && !is_held;
   const bool has_worked = is_checked && check.works_here();
   const Epoch epoch = parts_.node.epoch();
   // Without a name the operator only wants the role off this node, as the hooks before a stop do.
@@ -327,11 +354,16 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
     return Error(ErrorCode::kTimedOut,
                  "this node has handed off, and the successor has not taken over; see 'litefs status'");
   }
-  const std::string successor = "'" + machine_.primary_hostname() + "'";
   const Status started = is_checked ? check.wait_for_successor() : Status();
-  if (started.ok()) return successor + " is the primary";
-  const Error why = started.error().with_context("the application does not work on " + successor);
-  if (!has_worked || is_stopping_) return why;
+  if (started.ok()) {
+    return "'" + machine_.primary_hostname() + "' is the primary" +
+           (is_held ? "; the application stays stopped, so only 'litefs app start' there will show whether it works"
+                    : "");
+  }
+  if (started.error().code() == ErrorCode::kCancelled)
+    return started.error().with_context("this node has handed off, and the application has not answered yet");
+  const Error why = started.error().with_context("the application does not work on '" + check.hostname() + "'");
+  if (!has_worked) return why;
   const Error outcome = take_role_back(why);
   note_choice(former);
   return outcome;
@@ -340,14 +372,15 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
 // The successor may be passing the role on by itself, for the same reason.
 Error RoleRequests::take_role_back(const Error& why) {
   parts_.env.log.warning("this node takes the role back").error(why);
-  ApplicationCheck check(parts_, machine_, is_stopping_);
+  ApplicationCheck check(parts_, machine_, interruption());
   const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kTakeBackMaxMs);
   Status taken;
   while (!(taken = become_primary(false)).ok() && !is_stopping_ && parts_.env.runtime.now() < until)
     wait(kTurnPauseMs, [this] { return machine_.role() == NodeRole::kPrimary; });
   if (!taken.ok())
     return why.with_message(why.message() + ". This node cannot take the role back: " + taken.error().message());
-  const Status started = check.wait_here();
+  Status started = check.wait_here();
+  if (!started.ok() && started.error().code() == ErrorCode::kCancelled) started = {};
   return why.with_message(why.message() + ". This node is the primary again" +
                           (started.ok() ? ""
                                         : ", but its application does not work either, perhaps because the other "
@@ -358,30 +391,33 @@ Error RoleRequests::take_role_back(const Error& why) {
 // ---- the application ----
 
 void RoleRequests::control_application(const std::string& action, Done done) {
-  post(std::move(done), [this, action]() -> Result<std::string> {
-    if (action != "stop" && action != "start" && action != "restart")
-      return Error(ErrorCode::kInvalid, "the action is not stop, start or restart");
-    TRY(check_is_primary("run this %"));
-    bool is_guarded = false;
-    parts_.access.run([&] { is_guarded = machine_.standby().is_guarded(); });
-    if (!is_guarded) {
-      return Error(ErrorCode::kUnsupported,
-                   "this is for an application that runs on the primary alone, by if-primary; this node has none");
-    }
-    TRY(note_hold(action == "stop"));
-    const Status stopped = action == "start" ? Status() : stop_application();
-    if (action == "stop") {
-      TRY(stopped);
-      return std::string("the application is stopped until 'litefs app start'") +
-             (parts_.elects() ? "" : ", or until this node restarts");
-    }
-    ApplicationCheck check(parts_, machine_, is_stopping_);
-    parts_.access.run([this] { machine_.standby().set_held(false); });
+  if (action != "stop" && action != "start" && action != "restart")
+    return done(Error(ErrorCode::kInvalid, "the action is not stop, start or restart"));
+  if (machine_.role() == NodeRole::kReplica) return done(not_primary(kWhereToControl));
+  post_command(std::move(done), [this, action] { return carry_out(action); });
+}
+
+Result<std::string> RoleRequests::carry_out(const std::string& action) {
+  if (machine_.role() != NodeRole::kPrimary) return not_primary(kWhereToControl);
+  bool is_guarded = false;
+  parts_.access.run([&] { is_guarded = machine_.standby().is_guarded(); });
+  if (!is_guarded) {
+    return Error(ErrorCode::kUnsupported,
+                 "this is for an application that runs on the primary alone, by if-primary; this node has none");
+  }
+  TRY(note_hold(action == "stop"));
+  const Status stopped = action == "start" ? Status() : stop_application();
+  if (action == "stop") {
     TRY(stopped);
-    const Status started = check.wait_here();
-    if (!started.ok()) return started.error().with_context("the application does not work");
-    return std::string("the application runs");
-  });
+    return std::string("the application is stopped until 'litefs app start'") +
+           (parts_.elects() ? "" : ", or until this node restarts");
+  }
+  ApplicationCheck check(parts_, machine_, interruption());
+  parts_.access.run([this] { machine_.standby().set_held(false); });
+  TRY(stopped);
+  const Status started = check.wait_here();
+  if (!started.ok()) return started.error().with_context("the application has not answered");
+  return std::string("the application runs");
 }
 
 // As a job, so that no handoff has the proxy's gate meanwhile.
@@ -439,7 +475,7 @@ void RoleRequests::superseded(Epoch epoch, NodeId node) {
 // ---- cluster ----
 
 void RoleRequests::change_cluster(const std::vector<std::string>& words, Done done) {
-  post(std::move(done), [this, words]() -> Result<std::string> {
+  post_command(std::move(done), [this, words]() -> Result<std::string> {
     if (machine_.lease().search()) return change_on_read_replica(words);
     if (words.size() == 2 && words[0] == "remove" && parts_.options.lease.elects()) return remove(words[1]);
     if (parts_.options.lease.type == LeaseType::kRaft && !words.empty()) return change_members(words);

@@ -49,6 +49,8 @@ class RoleRequests {
 
  private:
   void post(Done done, std::function<Result<std::string>()> request);
+  void post_command(Done done, std::function<Result<std::string>()> request);
+  std::function<Status()> interruption();
   bool wait(int64_t max_ms, const std::function<bool()>& holds);
   Status wait_for(const std::function<void(LeaseDone)>& begin);
 
@@ -59,9 +61,10 @@ class RoleRequests {
   bool has_last_primarys_end();
   Status win_election(bool force, bool is_for_write = false);
   Status wait_taken_over();
-  Status check_is_primary(const std::string& advice);
+  Error not_primary(const std::string& advice);
   Result<std::string> pass_lease(const std::string& name);
   Error take_role_back(const Error& why);
+  Result<std::string> carry_out(const std::string& action);
   Status stop_application();
   Status note_hold(bool holds);
   Result<std::string> change_on_read_replica(const std::vector<std::string>& words);
@@ -74,6 +77,7 @@ class RoleRequests {
   const RoleParts parts_;
   RoleMachine& machine_;
   std::atomic<bool> is_stopping_{false};
+  std::atomic<int> waiting_commands_{0};
   Mutex mutex_;  // a leaf
   std::vector<LeaseDone> writers_ GUARDED_BY(mutex_);
   bool is_asking_for_writers_ GUARDED_BY(mutex_) = false;

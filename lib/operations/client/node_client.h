@@ -31,9 +31,9 @@ class NodeClient {
       : data_dir_(data_dir), address_(std::move(address)) {}
   // The node at LiteFS's default address. `why` is added to the error where there is none.
   static NodeClient guessed(const std::string& why);
-  // For the node's port. Its own user needs none, and asks through DATA/api.sock.
   // For receive(), where the node works for long before it answers.
   void set_silence_max(std::chrono::milliseconds time) { silence_max_ = time; }
+  // For the node's port. Its own user needs none, and asks through DATA/api.sock.
   void set_login(LoginSources sources) { login_sources_ = std::move(sources); }
   // It is asked while any request waits, and its error ends that.
   void set_check(std::function<Status()> check) { check_ = std::move(check); }

@@ -182,13 +182,14 @@ uint64_t InstallationSurvey::digest_of_file(const std::string& path) {
   if (const auto former = former_digests_.find(path);
       former != former_digests_.end() && former->second.stamp == now.stamp)
     return (digests_[path] = former->second).value;
-  // A database differs while it is written, and to close it would take this process's locks from it.
-  const std::string& databases = options_.program.serve.dir;
-  const bool is_code = is_source_file(path) || access(path.c_str(), X_OK) == 0;
-  if (!databases.empty() && is_inside(path, databases) && !is_code) return 0;
+  // A database differs while it is written, and to close it could take this process's locks from it.
+  std::error_code unknown;
+  const std::string real = fs::weakly_canonical(path, unknown), &databases = options_.program.serve.dir;
+  const bool is_code = is_source_file(real) || (fs::path(real).extension().empty() && access(real.c_str(), X_OK) == 0);
+  if (is_replicated(real) || (!databases.empty() && is_inside(real, databases) && !is_code)) return 0;
   std::ifstream in(path, std::ios::binary);
   std::string piece(size_t{64} << 10, '\0');
-  for (now.value = in ? 1 : 0; in.read(piece.data(), std::ssize(piece)).gcount() > 0;)
+  for (now.value = in ? 1 : 0; !is_cancelled_ && in.read(piece.data(), std::ssize(piece)).gcount() > 0;)
     now.value = XXH64(piece.data(), static_cast<size_t>(in.gcount()), now.value);
   return (digests_[path] = now).value;
 }
@@ -200,7 +201,7 @@ uint64_t InstallationSurvey::digest_of_directory(const fs::path& top, bool has_o
   std::error_code error, unknown;
   fs::recursive_directory_iterator at(top, fs::directory_options::skip_permission_denied, error);
   for (; !error && at != fs::recursive_directory_iterator(); at.increment(error)) {
-    if (++entries > kEntriesMax) return 0;
+    if (++entries > kEntriesMax || is_cancelled_) return 0;
     const fs::path& path = at->path();
     const bool is_directory = at->is_directory(unknown);
     if (path.filename().string().starts_with('.') || path.filename() == "__pycache__" ||

@@ -7,6 +7,7 @@
 // Thread rule: one thread that may wait for the disk.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <filesystem>
 #include <map>
@@ -21,7 +22,9 @@ namespace litefs {
 
 class InstallationSurvey {
  public:
-  explicit InstallationSurvey(const Options& options) : options_(options) {}
+  // With `is_cancelled` a survey ends early, and its result is of no use.
+  InstallationSurvey(const Options& options, const std::atomic<bool>& is_cancelled)
+      : options_(options), is_cancelled_(is_cancelled) {}
 
   // Reads only the files that have changed since the last call.
   Installation take();
@@ -45,6 +48,7 @@ class InstallationSurvey {
   uint64_t digest_of_directory(const std::filesystem::path& top, bool has_only_sources);
 
   const Options& options_;
+  const std::atomic<bool>& is_cancelled_;
   Installation found_;
   bool has_script_ = false;
   bool sets_library_path_ = false;  // the command that is being looked at

@@ -1,5 +1,6 @@
 #include "tools/daemon/installation_watch.h"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -12,6 +13,9 @@ namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kSurveyEvery{3};
+// A survey of many files is followed by a pause of so many times its length, up to the longest one.
+constexpr int kPausePerSurvey = 100;
+constexpr std::chrono::seconds kSurveyPauseMax{15};
 
 }  // namespace
 
@@ -31,14 +35,19 @@ InstallationWatch::~InstallationWatch() {
 void InstallationWatch::run() {
   const Options& options = node_.options();
   Runtime& runtime = node_.environment().runtime;
-  InstallationSurvey survey(options);
+  InstallationSurvey survey(options, is_stopping_);
   for (;;) {
+    const Runtime::TimePoint began = runtime.now();
     Installation found = survey.take();
+    if (is_stopping_) return;
+    using Duration = Runtime::TimePoint::duration;
+    const Duration pause =
+        std::clamp<Duration>((runtime.now() - began) * kPausePerSurvey, kSurveyEvery, kSurveyPauseMax);
     const auto stands_by = [this] { return node_.role() == NodeRole::kReplica && !node_.application().is_suspended; };
     found.is_target_taken =
         options.proxy.standby && stands_by() && try_connecting(options.proxy.target).ok() && stands_by();
     node_.incidents().set_installation(std::move(found));
-    const Runtime::TimePoint until = runtime.now() + kSurveyEvery;
+    const Runtime::TimePoint until = runtime.now() + pause;
     MutexLock lock(mutex_);
     while (!is_stopping_ && runtime.wait_until(stopped_, mutex_, until)) continue;
     if (is_stopping_) return;

@@ -3,6 +3,7 @@
 // Thread rule: one thread. The looks have a thread of their own.
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "node/node.h"
@@ -26,7 +27,7 @@ class InstallationWatch {
   Node& node_;
   Mutex mutex_;  // a leaf
   CondVar stopped_;
-  bool is_stopping_ GUARDED_BY(mutex_) = false;
+  std::atomic<bool> is_stopping_{false};
   std::unique_ptr<Thread> thread_;  // joined first
 };
 

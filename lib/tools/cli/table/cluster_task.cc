@@ -30,7 +30,7 @@ CliCommand app_entry() {
           .forms = {"COMMAND"},
           .about = R"(Controls an application that runs on the primary alone. Run it on the primary, which keeps its
 role and goes on taking the writes of other programs. Requests wait for up to proxy.target-timeout meanwhile.)",
-          .terms = {{"stop", "end it; it stays stopped after a failover, too"},
+          .terms = {{"stop", "end it; with an elected lease it stays stopped after a failover, too"},
                     {"start", "start it, and wait until it answers"},
                     {"restart", "both, as for new settings"},
                     kConfigFlag,
