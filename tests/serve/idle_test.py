@@ -64,5 +64,12 @@ class Idle(ServeCase):
         until(lambda: not (replica.mount / NAMES[-2]).exists())
         self.assertEqual((primary.lost(), replica.lost()), ([], []))
 
+    def test_among_very_many_none_stays_open_for_a_failover_to_promote(self):
+        node, template = self.node().start(), self.plain_file(WAL, CREATE)
+        names = {f"{number}.db" for number in range(1250)}
+        for name in names:
+            os.rename(shutil.copy(template, node.directory / "next"), node.mount / name)
+        until(lambda: set(node.names()) >= names and not names & open_files(node))
+
 
 main()
