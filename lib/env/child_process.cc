@@ -58,8 +58,9 @@ pid_t spawn_program(const ChildProcess::Program& program) {
   }
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);  // with an empty set of blocked signals
-  posix_spawnattr_setflags(&attributes, (program.has_own_group ? POSIX_SPAWN_SETPGROUP : 0) |
-                                            (program.keeps_blocked_signals ? 0 : POSIX_SPAWN_SETSIGMASK));
+  const int flags = (program.has_own_group ? POSIX_SPAWN_SETPGROUP : 0) |
+                    (program.keeps_blocked_signals ? 0 : POSIX_SPAWN_SETSIGMASK);
+  posix_spawnattr_setflags(&attributes, static_cast<short>(flags));
   const std::vector<char*> words = ChildProcess::pointers_to(program.words);
   pid_t pid = 0;
   if (error == 0) {

@@ -136,7 +136,7 @@ void InstallationSurvey::look_at_program(const std::string& path) {
   std::istringstream line(start.substr(2, start.find('\n') - 2));
   for (std::string word; line >> word;) {
     if (word.starts_with('-') || word.find('=') != std::string::npos) continue;
-    if (find_program(word).empty()) note_obstacle("it lacks " + word + ", which is to run " + path);
+    if (find_program(word).empty()) note_obstacle(("it lacks " + word).append(", which is to run ").append(path));
     if (!word.ends_with("/env")) break;
   }
 }
