@@ -86,6 +86,7 @@ struct ApplicationOptions {
   // With the standbys (tools/daemon/installation_survey.h). Nothing: the node finds the paths itself.
   std::optional<std::vector<std::string>> compared{};
   HostPort health_address{};
+  bool has_health_host = true;  // else the URL is only a path
   std::string health_path{};           // with its query; empty: there is no health URL
   int64_t health_timeout_ms = 30'000;  // without a good answer, until the application counts as failed
   int64_t start_timeout_ms = 300'000;  // the same before its first good answer

@@ -107,6 +107,7 @@ Status ProgramKeys::set_health_url(const std::string& key, const YamlNode& value
   const bool is_plain = std::none_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c > '~'; });
   if (is_plain && url.starts_with('/')) {
     options_.application.health_path = url;  // finish() gives it the address
+    options_.application.has_health_host = false;
     return {};
   }
   const size_t path_at = std::min(url.find_first_of("/?", kScheme.size()), url.size());

@@ -141,6 +141,17 @@ void Passage::name_visitor() {
       .kv("balancer", peer);
 }
 
+// An application may refuse the node's own requests unless they have its visitors' Host.
+void Passage::note_site() {
+  constexpr int64_t kNoteEveryMs = 1000;
+  parts_.notes_site_ms = parts_.loop.now_ms() + kNoteEveryMs;
+  std::string lines;
+  for (const char* name : {"Host", "X-Forwarded-Proto"}) {
+    if (const std::string* value = request_.headers.find(name)) lines.append(name).append(": " + *value + "\r\n");
+  }
+  parts_.writes.set_site_headers(std::move(lines));
+}
+
 void Passage::route() {
   if (kind_ == Kind::kPassthrough) return use(parts_.application);
   if (kind_ == Kind::kWrite || parts_.options.standby || parts_.stage != ProxyStage::kServing) return route_to_primary();
@@ -476,6 +487,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     parts_.counts.unanswered = 0;
   }
   sent_.is_success = head.status >= 200 && head.status < 300;
+  if (sent_.is_success && parts_.loop.now_ms() >= parts_.notes_site_ms) note_site();
   if (sent_.is_success) interim_response({.status = 100});  // RFC 9110 section 10.1.1: it may read the body later
   is_node ? timer_->start(kWatchResponseEveryMs, kWatchResponseEveryMs) : timer_.reset();
   is_tunnel_ = head.status == 101;
@@ -492,6 +504,7 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     if (!is_node && kind_ == Kind::kWrite && !is_get_or_head(request_))
       sent_.streamed_write = parts_.writes.begin_stream();
     in_application_.reset();
+    if (!is_node && parts_.options.standby && is_get_or_head(request_)) end_with_application();
   }
   if (!is_node && kind_ == Kind::kWrite && head.status < 400) ++parts_.node.environment().metrics.proxied_writes;
   sent_.awaits_cookie = !is_node && kind_ == Kind::kWrite && !parts_.options.standby;
@@ -506,6 +519,19 @@ void Passage::response_began(ResponseHead head, BodyLength body_bytes) {
     self->sent_.awaits_cookie = false;
     self->release_held();
   });
+}
+
+// An application that ends in order waits for its responses, and all new requests wait for it.
+void Passage::end_with_application() {
+  timer_ = parts_.loop.timer([this] {
+    const auto self = shared_from_this();
+    const bool is_ending =
+        parts_.node.application().stops != sent_.application.stops || parts_.stage != ProxyStage::kServing;
+    if (!is_ending || !upstream_ || !exchange_->has_begun()) return;
+    release_upstream();
+    exchange_->abort();
+  });
+  timer_->start(kWatchResponseEveryMs, kWatchResponseEveryMs);
 }
 
 void Passage::response_part(ByteView part) {

@@ -74,6 +74,7 @@ struct ProxyParts {
   size_t unanswered = 0;      // of those, the ones whose responses have not begun
   ProxyStage stage = ProxyStage::kServing;
   int64_t stage_since_ms = 0;
+  int64_t notes_site_ms = 0;  // when Passage::note_site() is due
 };
 
 // A request that the application has got. A stop waits for it, and for a write's ticket a handoff does too.
@@ -157,6 +158,8 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   void send_head_and_ask();
   void name_client();
   void name_visitor();
+  void note_site();
+  void end_with_application();
   bool repeats_read(const Upstream& failed);
   void pass_on_close();
   void stream_body(bool is_chunked);

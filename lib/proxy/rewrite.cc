@@ -1,6 +1,7 @@
 #include "proxy/rewrite.h"
 
 #include <algorithm>
+#include <array>
 
 #include "env/net/address.h"
 
@@ -76,7 +77,10 @@ std::string address_of_peer(const std::string& peer) {
 void add_forwarded_headers(HttpHeaders& headers, const std::string& client) {
   if (!client.empty()) headers.add("X-Forwarded-For", take_list(headers, "X-Forwarded-For") + client);
   if (!headers.find("X-Forwarded-Host")) headers.add("X-Forwarded-Host", std::string(headers.get("Host")));
-  if (!headers.find("X-Forwarded-Proto")) headers.add("X-Forwarded-Proto", "http");
+  // gunicorn refuses a request in which these contradict each other.
+  const std::array schemes{"X-Forwarded-Proto", "X-Forwarded-Protocol", "X-Forwarded-Scheme", "X-Forwarded-Ssl"};
+  if (std::ranges::none_of(schemes, [&](const char* name) { return headers.find(name) != nullptr; }))
+    headers.add("X-Forwarded-Proto", "http");
 }
 
 }  // namespace litefs

@@ -255,6 +255,7 @@ class ThreeMachines(ServeCase):
         print(f"{len(confirmed)} confirmed messages, {len(visitors.failures)} failed requests")
         self.assertEqual(confirmed - stored, set())
         self.assertEqual(self.query(primary, "SELECT count(*) FROM migrated"), "0")
+        until(lambda: re.search("PROBLEM.*(is not|no standby is) connected", self.on(primary, "litefs status").stdout))
         self.assertEqual(visitors.once("GET", f"/file/{self.old_file}"), "old")
 
 

@@ -189,6 +189,7 @@ class InADirectory(SetUpCase):
                 $PROGRAM sync -wait -timeout 600 -socket /no/such.sock data/app.db
                 $PROGRAM restore -force -from $REPLICA_URL app.db copy.db
                 if $PROGRAM sync -wait data/typo.db; then exit 1; fi
+                touch app.db; if $PROGRAM sync -wait app.db; then exit 1; fi
             """)
             self.assertEqual(self.rows_in(self.top / "copy.db"), [1, 2])
 

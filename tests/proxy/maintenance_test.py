@@ -1,15 +1,27 @@
 """An operator stops and deploys an application on the primary, and asks whether a failover would work."""
 
+import os
 import shlex
 import signal
 import socket
+import time
 from pathlib import Path
 
 from support.case import main
 from support.cluster import make_primary, patient, primary_of, start_all
 from support.node import until
-from support.proxied import ask, later, listens
+from support.proxied import ask, later, listens, response_of
 from watched import Watched
+
+# At SIGTERM it waits for its responses.
+STREAMING_APP = """
+const server = require('http').createServer((request, response) => {
+  response.setHeader('Connection', 'close');
+  if (request.url == '/events') return response.writeHead(200, {'Content-Type': 'text/event-stream'}).flushHeaders();
+  response.end(`${process.pid} ${require('path').basename(process.cwd())}`);
+}).listen(process.argv[2]);
+process.on('SIGTERM', () => server.close());
+"""
 
 
 class Commands(Watched):
@@ -50,6 +62,26 @@ class Commands(Watched):
     def test_a_node_without_such_an_application_refuses(self):
         self.assertIn("this node has none", self.node().start().litefs("app", "stop").stderr)
 
+    def test_each_start_follows_a_linked_directory_and_finds_its_socket_free_and_no_stream_open(self):
+        for release in "one", "two":
+            (self.top / release).mkdir()
+            (self.top / release / "app.js").write_text(STREAMING_APP)
+        (current := self.top / "current").symlink_to("one")
+        node, = self.proxied(1, {"target": f"unix:{self.top}/app.sock"}, app=None, start=False)
+        node.prefix = ["env", "-C", current, f"PWD={current}"]
+        own = {"cmd": f"node app.js {self.top}/app.sock", "if-primary": True, "restart": "always", "stop-timeout": "1h"}
+        node.configure(exec=[own]).start()
+        self.addCleanup(node.end, signal.SIGTERM)
+        pid, release = ask(node, "/").text.split()
+        self.assertEqual(release, "one")
+        os.kill(int(pid), signal.SIGKILL)
+        self.until_ended(pid)
+        events = response_of(self.connect(node, b"GET /events HTTP/1.1\r\n\r\n"))
+        current.unlink()
+        current.symlink_to("two")
+        self.succeeds(node, "app", "restart")
+        self.assertEqual((events.status, ask(node, "/").text.split()[1]), (200, "two"))
+
 
 class Handoff(Watched):
     def assert_taken_back(self, primary, standby, flaw, said):
@@ -66,6 +98,11 @@ class Handoff(Watched):
     def test_it_is_taken_back_if_the_application_exits_or_answers_with_errors(self):
         primary, standby, _ = self.standbys(3, **{"health-timeout": "3s"})
         self.assert_taken_back(primary, standby, "broken", "exited with code 1, after the line 'a library is missing'")
+        self.assert_taken_back(primary, standby, "doomed", "exited with code 1")
+        for node in primary, standby:
+            (node.directory / "picky").touch()
+        time.sleep(1.1)  # the proxy notes one visitor in a second
+        self.assertEqual(ask(primary, "/", headers={"Host": "shop.test"}).status, 200)
         self.assert_taken_back(primary, standby, "down", "GET / gives status 500")
         self.assert_hands_off(primary, standby)
 

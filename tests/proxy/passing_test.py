@@ -169,6 +169,7 @@ class Passing(ProxyCase):
                 response = ask(node, "/", "POST", headers={"X-Forwarded-For": "10.0.0.7"})
                 self.assertEqual(json.loads(response.body)["headers"]["x-forwarded-for"], wanted)
         self.assertEqual(json.loads(ask(node, "/", "POST", b"x").body)["headers"]["x-forwarded-for"], "127.0.0.1")
+        self.assertNotIn("x-forwarded-proto", ask(node, "/", headers={"X-Forwarded-Ssl": "on"}).text)
         node.until_logged("a load balancer sets no X-Forwarded-For")
 
     def test_a_probe_reaches_its_own_node_by_a_header_and_a_form_does_not(self):

@@ -8,7 +8,8 @@
   GET /health      fails if CONTROL/down exists, and after the node's first request if CONTROL/sick does. It hangs if
                    CONTROL/hung exists, which a start removes
 
-It does not start if CONTROL/broken exists.
+It does not start if CONTROL/broken exists, and ends just after a GET if CONTROL/doomed does. With CONTROL/picky it
+refuses a GET whose Host is not shop.test.
 """
 
 import contextlib
@@ -17,6 +18,7 @@ import os
 import signal
 import sqlite3
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -43,6 +45,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             os._exit(1)
         if (control / "hung").exists():
             time.sleep(3600)
+        if (control / "picky").exists() and self.headers["Host"] != "shop.test":
+            return self.answer(400)
+        if (control / "doomed").exists():
+            threading.Timer(0.2, os._exit, [1]).start()
         fails = (control / "down").exists() or (probes and (control / "sick").exists())
         self.answer(500 if fails else 200, str(os.getpid()))
         if self.headers["User-Agent"] == "litefs-health":

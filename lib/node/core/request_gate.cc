@@ -54,6 +54,16 @@ void RequestGate::open() {
   is_closed_ = false;
 }
 
+std::string RequestGate::site_headers() {
+  MutexLock lock(mutex_);
+  return site_headers_;
+}
+
+void RequestGate::set_site_headers(std::string lines) {
+  MutexLock lock(mutex_);
+  site_headers_ = std::move(lines);
+}
+
 RequestPause::RequestPause(RequestGate* gate, const Log& log, const std::string& who, int64_t max_ms) : gate_(gate) {
   const size_t running = gate_ ? gate_->close() : 0;
   if (running == 0) return;

@@ -32,6 +32,10 @@ class RequestGate {
   // Whether such a stream has begun within that time, and still runs.
   bool has_stream(int64_t within_ms);
 
+  // The lines of a head by which a visitor has last reached the application, such as Host. Empty: none has.
+  std::string site_headers();
+  void set_site_headers(std::string lines);
+
   // Answers how many requests are running.
   size_t close();
   // False: some are still running after `max_ms`.
@@ -44,6 +48,7 @@ class RequestGate {
   CondVar emptied_;
   size_t running_ GUARDED_BY(mutex_) = 0;
   bool is_closed_ GUARDED_BY(mutex_) = false;
+  std::string site_headers_ GUARDED_BY(mutex_);
   std::vector<Stream::weak_type> streams_ GUARDED_BY(mutex_);  // the newest is last
 };
 

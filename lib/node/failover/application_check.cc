@@ -8,6 +8,8 @@ namespace {
 
 // An application that nothing can ask counts as started when it has run for so long.
 constexpr int64_t kRunsForMs = 2000;
+// Some servers answer before they load the parts that fail.
+constexpr int64_t kSettleMs = 5000;
 constexpr int64_t kUsualStatusMaxMs = 3000;
 // A successor that tells nothing for so long has no port, or is of a release before 0.4.0.
 constexpr int64_t kUnheardMaxMs = 10'000;
@@ -17,6 +19,13 @@ Error not_started(const std::string& why) { return {ErrorCode::kUnavailable, why
 
 // 502 to 504 are also what the proxy says, and what an application says while it migrates.
 bool is_sign_of_life(int status) { return status != 0 && status != kInternalError && (status < 502 || status > 504); }
+
+std::string telling_line(const std::vector<std::string>& output) {
+  if (output.empty()) return "";
+  const auto names_error = [](const std::string& line) { return line.find("Error:") != std::string::npos; };
+  const auto found = std::find_if(output.rbegin(), output.rend(), names_error);
+  return ", after the line '" + (found != output.rend() ? *found : output.back()) + "'";
+}
 
 HostPort own_proxy(HostPort listen) {
   if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "127.0.0.1";
@@ -28,7 +37,10 @@ HostPort own_proxy(HostPort listen) {
 ApplicationCheck::ApplicationCheck(const RoleParts& parts, RoleMachine& machine, std::function<Status()> interruption)
     : parts_(parts), machine_(machine), interruption_(std::move(interruption)) {
   parts_.access.run([this] {
-    for (const TimelineEvent& event : machine_.settings().situation().timeline) exits_[event.id] = event.count;
+    for (const TimelineEvent& event : machine_.settings().situation().timeline) {
+      exits_[event.id] = event.count;
+      if (event.lasts) lasting_.insert(event.id);
+    }
   });
 }
 
@@ -41,6 +53,13 @@ bool ApplicationCheck::is_configured() const {
   return options.proxy.standby || (!options.exec.empty() && options.exec.back().if_primary);
 }
 
+void ApplicationCheck::begin_probe(const HostPort& address) {
+  const HealthProbe::Target target{address, "/", parts_.options.application.health_timeout_ms,
+                                   parts_.env.proxied_writes};
+  probe_ = std::make_unique<HealthProbe>(parts_.threads.loop, target);
+  probe_->use_visitors_host();
+}
+
 bool ApplicationCheck::works_here() {
   const ProxyOptions& proxy = parts_.options.proxy;
   std::optional<GuardStage> stage;
@@ -49,8 +68,7 @@ bool ApplicationCheck::works_here() {
   });
   if (stage != GuardStage::kRunning || !proxy.standby) return stage >= GuardStage::kRunning;
   parts_.access.wait(kUsualStatusMaxMs, [&] {
-    if (!probe_)
-      probe_ = std::make_unique<HealthProbe>(parts_.threads.loop, HealthProbe::Target{proxy.target, "/", 4000});
+    if (!probe_) begin_probe(proxy.target);
     probe_->poll();
     fails_usually_ = probe_->status() == kInternalError;
     return probe_->status() != 0;
@@ -61,21 +79,33 @@ bool ApplicationCheck::works_here() {
 
 Status ApplicationCheck::wait_here() {
   node_ = {parts_.node.node(), parts_.options.hostname, ""};
-  return wait();
+  return wait(0);
 }
 
 Status ApplicationCheck::wait_for_successor() {
   parts_.access.run([this] { node_ = machine_.tracker().primary(); });
-  return wait();
+  return wait(kSettleMs);
 }
 
-Status ApplicationCheck::wait() {
+std::string ApplicationCheck::undone_changes() {
+  std::string found;
+  parts_.access.run([&] {
+    for (const TimelineEvent& event : machine_.settings().situation().timeline) {
+      if (event.kind == event_kind::kUndone && event.node == node_.node && lasting_.contains(event.id))
+        found = event.what;
+    }
+  });
+  return found;
+}
+
+Status ApplicationCheck::wait(int64_t settle_ms) {
   std::optional<Status> verdict;
   parts_.access.wait(parts_.options.application.start_timeout_ms, [&] {
-    verdict = look();
+    verdict = look(settle_ms);
     if (const Status goes_on = interruption_(); !verdict && !goes_on.ok()) verdict = goes_on;
     return verdict.has_value();
   });
+  if (!verdict && times_.answered_ms) return {};
   return verdict.value_or(not_started(lack_ + " after application.start-timeout"));
 }
 
@@ -85,26 +115,27 @@ bool ApplicationCheck::has_lasted(bool holds, std::optional<int64_t>& since_ms, 
   return holds && now_ms - *since_ms >= time_ms;
 }
 
-std::optional<Status> ApplicationCheck::look() {
+std::optional<Status> ApplicationCheck::look(int64_t settle_ms) {
   const Situation situation = machine_.settings().situation();
   for (const TimelineEvent& event : situation.timeline) {
     if (event.kind != event_kind::kExit || event.node != node_.node || exits_[event.id] == event.count) continue;
-    return not_started(event.what + (event.output.empty() ? "" : ", after the line '" + event.output.back() + "'"));
+    return not_started(event.what + telling_line(event.output));
   }
   const bool is_here = node_.node == parts_.node.node(), leads = machine_.role() == NodeRole::kPrimary;
   const LeasePeer& primary = machine_.tracker().primary();
   const bool has_moved = is_here ? machine_.role() == NodeRole::kReplica : leads || primary.node != node_.node;
   // The exit that has caused the move may be on the way.
   if (has_lasted(has_moved, times_.moved_ms, kRunsForMs)) {
-    if (is_here || leads) return not_started("that node has lost the role meanwhile");
-    if (!machine_.reaches_primary()) return std::nullopt;
-    node_ = primary;
-    times_ = {};
-    probe_.reset();
+    return Error(ErrorCode::kReadOnly,
+                 "'" + node_.hostname + "' has lost the role before its application has answered; see 'litefs status'");
   }
   if (has_moved) return std::nullopt;
-  const auto told = std::ranges::find(situation.nodes, node_.node, &NodeSummary::node);
-  return look_at_stage(told != situation.nodes.end() && told->is_primary ? &*told : nullptr);
+  if (!times_.answered_ms) {
+    const auto told = std::ranges::find(situation.nodes, node_.node, &NodeSummary::node);
+    std::optional<Status> verdict = look_at_stage(told != situation.nodes.end() && told->is_primary ? &*told : nullptr);
+    if (!verdict || !verdict->ok()) return verdict;
+  }
+  return has_lasted(true, times_.answered_ms, settle_ms) ? std::optional(Status()) : std::nullopt;
 }
 
 std::optional<Status> ApplicationCheck::look_at_stage(const NodeSummary* told) {
@@ -127,10 +158,7 @@ std::optional<Status> ApplicationCheck::look_at_stage(const NodeSummary* told) {
 std::optional<Status> ApplicationCheck::look_at_proxy() {
   const Options& options = parts_.options;
   const int64_t timeout_ms = options.application.health_timeout_ms;
-  if (!probe_) {
-    probe_ = std::make_unique<HealthProbe>(parts_.threads.loop,
-                                           HealthProbe::Target{own_proxy(options.proxy.listen), "/", timeout_ms});
-  }
+  if (!probe_) begin_probe(own_proxy(options.proxy.listen));
   probe_->poll();
   const int status = probe_->status();
   if (is_sign_of_life(status) || (status == kInternalError && fails_usually_)) return Status();

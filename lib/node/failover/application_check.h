@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "node/failover/role_machine.h"
@@ -31,21 +32,24 @@ class ApplicationCheck {
   bool works_here();
   // These two wait for application.start-timeout at most.
   Status wait_here();
-  // Follows the role if that moves on to a third node.
+  // The application must also go on running for a moment. kReadOnly: the role has moved on.
   Status wait_for_successor();
   // Of the node that was looked at last.
   const std::string& hostname() const { return node_.hostname; }
+  // A sentence if that node has lately undone a change to a replicated file, which may have been the deploy.
+  std::string undone_changes();
 
  private:
   // When each condition has begun to hold.
   struct Times {
-    std::optional<int64_t> moved_ms, unheard_ms, unguarded_ms, running_ms, failing_ms;
+    std::optional<int64_t> moved_ms, unheard_ms, unguarded_ms, running_ms, failing_ms, answered_ms;
     bool was_heard = false;
   };
 
-  Status wait();
+  void begin_probe(const HostPort& address);
+  Status wait(int64_t settle_ms);
   // Nothing: it is too early to tell. On the loop's thread.
-  std::optional<Status> look();
+  std::optional<Status> look(int64_t settle_ms);
   std::optional<Status> look_at_stage(const NodeSummary* told);
   std::optional<Status> look_at_proxy();
   bool has_lasted(bool holds, std::optional<int64_t>& since_ms, int64_t time_ms) const;
@@ -55,6 +59,7 @@ class ApplicationCheck {
   const std::function<Status()> interruption_;
   std::map<uint64_t, uint64_t> exits_;  // the counts of earlier ones, by their events' ids
   std::unique_ptr<HealthProbe> probe_;  // the loop's
+  std::set<uint64_t> lasting_;          // the events that were problems then
   LeasePeer node_;
   bool fails_usually_ = false;
   std::string lack_;  // what the last look has missed

@@ -58,7 +58,9 @@ class ApplicationFitness {
   const RoleParts& parts_;
   StandbyServer& standby_;
   const ApplicationOptions& options_ = parts_.options.application;
-  HealthProbe probe_{parts_.threads.loop, {options_.health_address, options_.health_path, options_.health_timeout_ms}};
+  HealthProbe probe_{parts_.threads.loop,
+                     {options_.health_address, options_.health_path, options_.health_timeout_ms,
+                      options_.has_health_host ? nullptr : parts_.env.proxied_writes}};
   int64_t now_ms_ = 0;  // of the last look
 
   uint64_t starts_ = 0;

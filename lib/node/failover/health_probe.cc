@@ -35,7 +35,7 @@ bool HealthProbe::poll() {
   std::erase_if(requests_, [](const auto& request) { return request->is_closed; });
   const bool waits = !requests_.empty() && !requests_.back()->is_answered;
   const int64_t share_ms = target_.timeout_ms / kProbesMax;
-  if (loop_.now_ms() - sent_ms_ >= (waits ? share_ms : std::min(share_ms, kProbePauseMaxMs))) {
+  if (loop_.now_ms() - sent_ms_ >= (waits || is_refused_ ? share_ms : std::min(share_ms, kProbePauseMaxMs))) {
     if (waits) outcome_ = "no answer";
     if (std::ssize(requests_) == kProbesMax) requests_.pop_front();
     sent_ms_ = loop_.now_ms();
@@ -44,13 +44,18 @@ bool HealthProbe::poll() {
   return std::exchange(has_passed_, false);
 }
 
+void HealthProbe::use_visitors_host() {
+  if (target_.visitors) site_headers_ = target_.visitors->site_headers();
+}
+
 void HealthProbe::cancel() {
   requests_.clear();
   has_passed_ = false;
 }
 
 void HealthProbe::send(Request& request) {
-  const std::string host = target_.address.is_unix() ? "localhost" : target_.address.text();
+  const std::string own = "Host: " + (target_.address.is_unix() ? "localhost" : target_.address.text()) + "\r\n";
+  const std::string host = site_headers_.empty() ? own : site_headers_;
   const auto connected = [this, &request, host](Result<std::unique_ptr<Stream>> made) {
     if (!made.ok()) {
       outcome_ = made.error().message();
@@ -65,8 +70,8 @@ void HealthProbe::send(Request& request) {
       request.is_closed = true;
     };
     request.stream->start(std::move(events));
-    request.stream->write(as_bytes("GET " + target_.path + " HTTP/1.1\r\nHost: " + host +
-                                   "\r\nUser-Agent: litefs-health\r\nAccept: */*\r\nConnection: close\r\n\r\n"));
+    request.stream->write(as_bytes("GET " + target_.path + " HTTP/1.1\r\n" + host +
+                                   "User-Agent: litefs-health\r\nAccept: */*\r\nConnection: close\r\n\r\n"));
   };
   request.dial = loop_.connect_to_application(target_.address.text(), target_.timeout_ms, connected);
 }
@@ -80,7 +85,11 @@ void HealthProbe::receive(Request& request, ByteView data) {
   request.is_answered = true;
   status_ = std::max(status, 0);
   outcome_ = status > 0 ? "status " + std::to_string(status) : "the answer is not HTTP";
-  if (status > 0 && status < 400) has_passed_ = true;
+  // Django says 400, and Rails 403.
+  const bool may_refuse_host = target_.visitors && (status == 400 || status == 403 || status == 421);
+  if (may_refuse_host) use_visitors_host();
+  is_refused_ = may_refuse_host && site_headers_.empty();
+  if ((status > 0 && status < 400) || is_refused_) has_passed_ = true;
 }
 
 }  // namespace litefs

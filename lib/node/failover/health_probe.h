@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "env/net/loop.h"
+#include "node/core/request_gate.h"
 
 namespace litefs {
 
@@ -22,12 +23,17 @@ class HealthProbe {
     HostPort address;
     std::string path;
     int64_t timeout_ms;  // a quarter of it passes before a request goes out beside an unanswered one
+    // If the application refuses the address as a Host, the probe takes a visitor's from here. Until there is one, the
+    // refusal counts as a good answer. Null: the address is the only Host.
+    RequestGate* visitors = nullptr;
   };
 
   HealthProbe(EventLoop& loop, Target target) : loop_(loop), target_(std::move(target)) {}
 
   // Several times a second. Sends a request if one is due. True: a good answer has come since the last call.
   bool poll();
+  // Takes the Host of the last visitor, if there has been one.
+  void use_visitors_host();
   // Gives up the requests that are under way.
   void cancel();
   // What became of the last request, for people.
@@ -52,6 +58,8 @@ class HealthProbe {
   std::deque<std::unique_ptr<Request>> requests_;
   int64_t sent_ms_ = 0;
   std::string outcome_;
+  std::string site_headers_;  // empty: the address is the Host
+  bool is_refused_ = false;   // by the last answer, for that reason
   int status_ = 0;
   bool has_passed_ = false;
 };

@@ -461,7 +461,7 @@ void RoleMachine::announce() {
   if (term->is_over()) return;  // one of them has seen a higher epoch
   set_role(NodeRole::kPrimary);
   standby_.check_suspension(term->lease());
-  standby_.set_held(state_.keeper() && state_.keeper()->holds_application());
+  if (state_.keeper()) standby_.set_held(state_.keeper()->holds_application());
   if (!state_.is_stopping()) standby_.start();
   if (standby_.is_suspended()) jobs_.post([this] { standby_.resume(); });
   settings_.ready();

@@ -55,10 +55,10 @@ void RoleRequests::post(Done done, std::function<Result<std::string>()> request)
 }
 
 // For what an operator asks. That may be the way out of a start that hangs, so it ends a wait for the application.
-void RoleRequests::post_command(Done done, std::function<Result<std::string>()> request) {
-  ++waiting_commands_;
-  const auto count_out = [this, is_counted = std::make_shared<bool>(true)] {
-    if (std::exchange(*is_counted, false)) --waiting_commands_;
+void RoleRequests::post_command(std::atomic<int>& waiting, Done done, std::function<Result<std::string>()> request) {
+  ++waiting;
+  const auto count_out = [&waiting, is_counted = std::make_shared<bool>(true)] {
+    if (std::exchange(*is_counted, false)) --waiting;
   };
   const auto answer = [count_out, done = std::move(done)](const Result<std::string>& result) {
     count_out();
@@ -73,8 +73,9 @@ void RoleRequests::post_command(Done done, std::function<Result<std::string>()> 
 std::function<Status()> RoleRequests::interruption() {
   return [this]() -> Status {
     if (is_stopping_) return node_stops();
-    return waiting_commands_ == 0 ? Status()
-                                  : Error(ErrorCode::kCancelled, "another command has ended the wait for it");
+    const bool is_overtaken =
+        waiting_promotions_ > 0 || (waiting_commands_ > 0 && machine_.role() == NodeRole::kPrimary);
+    return is_overtaken ? Error(ErrorCode::kCancelled, "another command has ended the wait for it") : Status();
   };
 }
 
@@ -112,7 +113,7 @@ Roster::Home::Choice RoleRequests::note_choice(Roster::Home::Choice choice) {
 // ---- promote ----
 
 void RoleRequests::promote(bool force, Done done) {
-  post_command(std::move(done), [this, force]() -> Result<std::string> {
+  post_command(waiting_promotions_, std::move(done), [this, force]() -> Result<std::string> {
     TRY(become_primary(force));
     if (force && parts_.env.backup) parts_.env.backup->take_over();
     note_choice(Roster::Home::Choice::kPrimary);
@@ -326,9 +327,9 @@ Status RoleRequests::check_majority(int64_t max_ms) {
 // ---- handoff ----
 
 void RoleRequests::hand_off(const std::string& name, Done done) {
-  // A refusal must not end the wait of a handoff that is under way.
+  // At once, as an earlier handoff may wait for its successor for long.
   if (machine_.role() == NodeRole::kReplica) return done(not_primary(kWhereToHandOff));
-  post_command(std::move(done), [this, name] { return pass_lease(name); });
+  post_command(waiting_commands_, std::move(done), [this, name] { return pass_lease(name); });
 }
 
 // `advice` has "%" for the primary's place.
@@ -355,14 +356,16 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
                  "this node has handed off, and the successor has not taken over; see 'litefs status'");
   }
   const Status started = is_checked ? check.wait_for_successor() : Status();
+  const std::string undone = started.ok() ? check.undone_changes() : "";
   if (started.ok()) {
-    return "'" + machine_.primary_hostname() + "' is the primary" +
+    return "'" + machine_.primary_hostname() + "' is the primary" + (undone.empty() ? "" : "; but " + undone) +
            (is_held ? "; the application stays stopped, so only 'litefs app start' there will show whether it works"
                     : "");
   }
   if (started.error().code() == ErrorCode::kCancelled)
     return started.error().with_context("this node has handed off, and the application has not answered yet");
   const Error why = started.error().with_context("the application does not work on '" + check.hostname() + "'");
+  if (started.error().code() == ErrorCode::kReadOnly) return started.error();
   if (!has_worked) return why;
   const Error outcome = take_role_back(why);
   note_choice(former);
@@ -394,7 +397,7 @@ void RoleRequests::control_application(const std::string& action, Done done) {
   if (action != "stop" && action != "start" && action != "restart")
     return done(Error(ErrorCode::kInvalid, "the action is not stop, start or restart"));
   if (machine_.role() == NodeRole::kReplica) return done(not_primary(kWhereToControl));
-  post_command(std::move(done), [this, action] { return carry_out(action); });
+  post_command(waiting_commands_, std::move(done), [this, action] { return carry_out(action); });
 }
 
 Result<std::string> RoleRequests::carry_out(const std::string& action) {
@@ -475,7 +478,7 @@ void RoleRequests::superseded(Epoch epoch, NodeId node) {
 // ---- cluster ----
 
 void RoleRequests::change_cluster(const std::vector<std::string>& words, Done done) {
-  post_command(std::move(done), [this, words]() -> Result<std::string> {
+  post(std::move(done), [this, words]() -> Result<std::string> {
     if (machine_.lease().search()) return change_on_read_replica(words);
     if (words.size() == 2 && words[0] == "remove" && parts_.options.lease.elects()) return remove(words[1]);
     if (parts_.options.lease.type == LeaseType::kRaft && !words.empty()) return change_members(words);

@@ -49,7 +49,7 @@ class RoleRequests {
 
  private:
   void post(Done done, std::function<Result<std::string>()> request);
-  void post_command(Done done, std::function<Result<std::string>()> request);
+  void post_command(std::atomic<int>& waiting, Done done, std::function<Result<std::string>()> request);
   std::function<Status()> interruption();
   bool wait(int64_t max_ms, const std::function<bool()>& holds);
   Status wait_for(const std::function<void(LeaseDone)>& begin);
@@ -77,8 +77,9 @@ class RoleRequests {
   const RoleParts parts_;
   RoleMachine& machine_;
   std::atomic<bool> is_stopping_{false};
-  std::atomic<int> waiting_commands_{0};
-  Mutex mutex_;  // a leaf
+  std::atomic<int> waiting_promotions_{0};
+  std::atomic<int> waiting_commands_{0};  // that only a primary takes
+  Mutex mutex_;                           // a leaf
   std::vector<LeaseDone> writers_ GUARDED_BY(mutex_);
   bool is_asking_for_writers_ GUARDED_BY(mutex_) = false;
   Status writers_outcome_ GUARDED_BY(mutex_);  // of the last attempt

@@ -140,8 +140,11 @@ void ProblemFinder::find_in_storage(Problems& found) const {
       !backup.ok()) {
     const bool is_refused = backup.error().code() == ErrorCode::kDiverged;
     const bool stops_writes = parts_.options.durability.has_backup_level();
+    // A response may show any commit, so all wait for the one that the backup lacks.
+    const bool stops_all = stops_writes && parts_.options.durability.at_response && parts_.options.proxy.standby;
     found["store"] = {{.kind = "store",
-                       .what = std::string(stops_writes ? "writes fail, as " : "") +
+                       .severity = stops_all ? Severity::kOutage : Severity::kWarning,
+                       .what = std::string(stops_all ? "reads and " : "") + (stops_writes ? "writes fail, as " : "") +
                                "the backup takes no uploads: " + backup.error().message(),
                        .remedy = is_refused ? "check backup.url; only an operator can choose whose data wins"
                                             : "mend the store or its credentials, which 'litefs doctor -store' tries; "
@@ -244,11 +247,20 @@ void ProblemFinder::find_in_standbys(Problems& found, const StandbyStatus& own) 
   const std::string undone = parts_.env.keeper ? parts_.env.keeper->status().undone : "";
   if (!undone.empty() && parts_.options.proxy.standby) {
     found["undone"] = {
-        {.kind = "files",
-         .what = "a change to " + undone + " on this standby was undone, as that file is replicated",
+        {.kind = event_kind::kUndone,
+         .what = "a change to " + undone + " on a standby was undone, as that file is replicated",
          .remedy = "change it on the primary; or name it in files.exclude, so that each node has its own"}};
   }
   if (roles_.role() != NodeRole::kPrimary || !(parts_.options.proxy.standby || own.installation)) return;
+  // The bucket's lease forgets absent nodes, as containers come and go. Machines from `litefs init` have a cluster.id.
+  const bool has_machines = parts_.env.bucket && parts_.options.lease.cluster_id != 0 && parts_.options.takes_peers;
+  if (has_machines && parts_.followers.members().empty()) {
+    found["standby"] = {
+        {.kind = event_kind::kStandby,
+         .what = "no standby is connected, so nothing can take over",
+         .remedy = "start litefs on the other machine; if it runs, 'litefs doctor' there checks the network"},
+        kFailoverMs};
+  }
   for (const NodeSummary& node : sources_.links.others()) {
     const std::string flaw = node.standby && !node.is_primary ? node.standby->flaw_beside(own) : "";
     if (flaw.empty()) continue;

@@ -27,6 +27,7 @@ inline constexpr const char* kStepDown = "step-down";
 inline constexpr const char* kExit = "exit";
 inline constexpr const char* kApplication = "application";
 inline constexpr const char* kStandby = "standby";
+inline constexpr const char* kUndone = "undone";
 inline constexpr const char* kUncovered = "uncovered";
 inline constexpr const char* kNodeAway = "node-away";
 }  // namespace event_kind

@@ -25,6 +25,7 @@
 #include "tools/daemon/interim_proxy.h"
 #include "tools/daemon/preload.h"
 #include "tools/daemon/privileges.h"
+#include "tools/daemon/program_file.h"
 #include "tools/daemon/serve_front_end.h"
 #include "tools/daemon/witness_process.h"
 
@@ -301,11 +302,13 @@ class Daemon {
 
   Supervision make_supervision() {
     has_begun_ = true;
-    Supervision supervision{
-        .commands = commands_,
-        .candidate = options_.candidate,
-        .node_failed = [this] { return !tend_nodes(); },
-        .child = {.descriptors = parts_.descriptors, .variables = variables_, .output = parts_.output}};
+    Supervision supervision{.commands = commands_,
+                            .candidate = options_.candidate,
+                            .node_failed = [this] { return !tend_nodes(); },
+                            .child = {.directory = parts_.of_nodes.working_directory,
+                                      .descriptors = parts_.descriptors,
+                                      .variables = variables_,
+                                      .output = parts_.output}};
     if (nodes_.size() > 1) supervision.child.variables.push_back(data_dirs_variable(config_.of_stores()));
     const std::string& chosen = options_.program.serve.dir;
     const std::string databases = !options_.fuse_dir.empty() ? options_.fuse_dir
@@ -401,6 +404,7 @@ class Daemon {
 Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<DaemonFrontEnd> front_end) {
   const Options& options = config.options();
   const rlimit descriptors = TRY(open_files_limit());
+  const std::string working_directory = named_working_directory();
   const SharedDirectory databases{.path = databases_dir(options.data_dir),
                                   .data_dir = GuardedDataDir::of(options.data_dir, !options.program.serve.dir.empty())};
   TRY(databases.data_dir.check_link(options.program.serve.dir));
@@ -414,7 +418,10 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   const std::unique_ptr<OutputRelay> output = runs_commands ? OutputRelay::start() : nullptr;
   const std::unique_ptr<WitnessLink> witness = fork_witness(options, config.log());
   Heartbeat heartbeat(options.backup, config.log());
-  return Daemon({{config, signals, witness.get(), heartbeat, predecessor_max}, privileges, descriptors, output.get()})
+  return Daemon({{config, signals, witness.get(), heartbeat, predecessor_max, working_directory},
+                 privileges,
+                 descriptors,
+                 output.get()})
       .run(std::move(front_end));
 }
 

@@ -123,7 +123,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   is_serving_ = true;
   parts_.heartbeat.add(node);
   watch_coverage();
-  if (InstallationWatch::is_needed(options_)) installation_.emplace(node);
+  if (InstallationWatch::is_needed(options_)) installation_.emplace(node, parts_.working_directory);
   if (StrayCommits::is_needed(options_)) stray_commits_.emplace(node);
   return {};
 }

@@ -36,6 +36,7 @@ class DaemonNode {
     DeathWitness* witness;
     Heartbeat& heartbeat;
     std::chrono::milliseconds predecessor_max;
+    const std::string& working_directory;  // named_working_directory()
   };
   struct Start {
     std::function<bool()> is_cancelled;

@@ -48,6 +48,7 @@ struct ChildStart {
   const rlimit* descriptors;
   int cgroup;
   std::array<int, 2> streams;  // as OutputRelay::streams()
+  const std::string& directory;
 
   int run() const {
     if (const int failed = group.enter()) return failed;
@@ -67,6 +68,8 @@ struct ChildStart {
     // open would keep a dead mount from ever answering.
     if (const int failed = ChildProcess::close_from(STDERR_FILENO + 1, true)) return failed;
     if (descriptors && setrlimit(RLIMIT_NOFILE, descriptors) != 0) return errno;
+    // If it fails, as for a user who may not enter it, the directory stays the one that this process has.
+    [[maybe_unused]] const bool has_entered = !directory.empty() && chdir(directory.c_str()) == 0;
     execvpe(argv[0], argv, envp);
     return errno;
   }
@@ -100,9 +103,13 @@ Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::str
   if (pipe2(report, O_CLOEXEC) != 0) return errno_error(errno, what);
   Descriptor from(report[0]), to(report[1]);
   std::unique_ptr<ProcessGroup> group = TRY(ProcessGroup::create(settings.is_guarded));
-  const ChildStart start{*group,          pointers.data(),
-                         envp.data(),     settings.descriptors ? &*settings.descriptors : nullptr,
-                         settings.cgroup, settings.output ? settings.output->streams() : std::array{-1, -1}};
+  const ChildStart start{*group,
+                         pointers.data(),
+                         envp.data(),
+                         settings.descriptors ? &*settings.descriptors : nullptr,
+                         settings.cgroup,
+                         settings.output ? settings.output->streams() : std::array{-1, -1},
+                         settings.directory};
   const ChildProcess child = TRY(ChildProcess::fork(what, [&] {
     const int failed = start.run();
     _exit(write(to.get(), &failed, sizeof failed) == sizeof failed ? 127 : 126);

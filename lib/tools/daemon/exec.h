@@ -28,6 +28,7 @@ namespace litefs {
 bool names_program(const std::string& word);
 
 struct ChildSettings {
+  std::string directory{};               // its working directory, where that may not be ours any more
   std::optional<rlimit> descriptors{};   // its limit of open files, where that is not to be ours
   std::vector<std::string> variables{};  // "NAME=VALUE", in place of ours
   bool is_guarded = false;               // see ProcessGroup::create()

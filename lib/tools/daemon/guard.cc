@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -26,6 +27,7 @@
 #include "tools/daemon/freezer.h"
 #include "tools/daemon/neighbours.h"
 #include "tools/daemon/preload.h"
+#include "tools/daemon/program_file.h"
 #include "tools/daemon/service_manager.h"
 #include "tools/daemon/standby_client.h"
 #include "tools/daemon/watchdog.h"
@@ -46,6 +48,18 @@ std::string guard_variable(pid_t guard) { return "LITEFS_GUARD_PID=" + std::to_s
 LogSettings without_waits(LogSettings log) {
   log.may_drop = true;
   return log;
+}
+
+// A server that was killed leaves its socket's file, at which many then cannot listen.
+void remove_dead_socket(const std::string& target) {
+  if (!target.starts_with(kUnixScheme)) return;
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  target.copy(address.sun_path, sizeof address.sun_path - 1, kUnixScheme.size());
+  const Descriptor probe(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  struct stat file = {};
+  if (lstat(address.sun_path, &file) == 0 && S_ISSOCK(file.st_mode) &&
+      connect(probe.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 && errno == ECONNREFUSED)
+    unlink(address.sun_path);
 }
 
 // What exists for one run of the application.
@@ -224,6 +238,7 @@ class Guard {
                        .freeze_max_ms = run.freeze_max_ms},
                       run.cgroup);
     Supervision supervision{.commands = settings_.commands, .candidate = true, .node_failed = nullptr};
+    supervision.child.directory = directory_;
     supervision.child.is_guarded = true;
     supervision.is_server = settings_.is_server;
     supervision.child.cgroup = run.cgroup.entrance();
@@ -231,6 +246,7 @@ class Guard {
     supervision.report = [this](const RunReport& report) { node_->report(report); };
     supervision.crash_loop = [this](std::chrono::milliseconds) { node_->say(kStandbyFailing); };
     supervision.before_start = [&](bool is_last) {
+      if (is_last) remove_dead_socket(settings_.target);
       node_->say(is_last ? kStandbyStarting : kStandbyPreparing);
       return watchdog.wait_for_lease(*clock_);
     };
@@ -293,6 +309,7 @@ class Guard {
   const std::unique_ptr<Clock> clock_ = system_clock();
   const Log log_{terminal_log_sink(*clock_, without_waits(settings_.log))};
   const std::unique_ptr<OutputRelay> output_ = OutputRelay::start();
+  const std::string directory_ = named_working_directory();
   SignalTimer waker_;
   std::optional<StandbyClient> node_;
   Descriptor lock_;
@@ -314,14 +331,15 @@ ChildFilter left_by_guard(pid_t guard) {
   return [variable = guard_variable(guard)](const ListedProcess& child) { return child.has_variable(variable); };
 }
 
-// DATA TIMESTAMPS JSON, and for each command: RESTART DELAY_MS TIMEOUT_MS COUNT WORD...
+// DATA TIMESTAMPS JSON IS_SERVER TARGET, and for each command: RESTART DELAY_MS TIMEOUT_MS COUNT WORD...
 std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate) {
   std::vector<ExecCommand> commands;
-  ExecCommand guard{.argv = {"/proc/self/exe", kGuardWord, options.data_dir, options.log_timestamps ? "1" : "0",
-                             options.program.log_json ? "1" : "0", options.proxy.standby ? "1" : "0"},
-                    .restart = ExecRestart::kIfKilled,
-                    .restart_delay_ms = kGuardLookMs,
-                    .stop_timeout_ms = 0};
+  ExecCommand guard{
+      .argv = {"/proc/self/exe", kGuardWord, options.data_dir, options.log_timestamps ? "1" : "0",
+               options.program.log_json ? "1" : "0", options.proxy.standby ? "1" : "0", options.proxy.target.text()},
+      .restart = ExecRestart::kIfKilled,
+      .restart_delay_ms = kGuardLookMs,
+      .stop_timeout_ms = 0};
   for (const ExecCommand& command : options.exec) {
     if (!command.if_primary) commands.push_back(command);
     if (!command.if_primary || (command.if_candidate && !is_candidate)) continue;
@@ -338,13 +356,14 @@ std::vector<ExecCommand> with_guard(const Options& options, bool is_candidate) {
 
 Result<GuardSettings> read_guard_words(const std::vector<std::string>& words) {
   Error wrong(ErrorCode::kInvalid, std::string(kGuardWord) + " is for the node's own use; see 'litefs run -help'");
-  constexpr size_t kFirstCommandAt = 4;
+  constexpr size_t kFirstCommandAt = 5;
   if (words.size() <= kFirstCommandAt) return wrong;
   GuardSettings settings{.data_dir = words[0],
                          .commands = {},
                          .log = {.timestamps = words[1] == "1", .json = words[2] == "1"},
                          .is_server = words[3] == "1",
-                         .is_of_node = true};
+                         .is_of_node = true,
+                         .target = words[4]};
   for (auto next = words.begin() + kFirstCommandAt; next != words.end();) {
     uint64_t numbers[4] = {};
     for (uint64_t& number : numbers) {

@@ -35,6 +35,7 @@ struct GuardSettings {
   LogSettings log{};
   bool is_server = false;   // as Supervision has it
   bool is_of_node = false;  // which kills the guard itself if a stop is urgent
+  std::string target{};     // proxy.target, if it is known
 };
 
 // Ends at a signal to stop, or when the application has ended for good. Answers the application's exit code.

@@ -51,7 +51,7 @@ bool Heartbeat::is_backup_working() {
   bool uploads = false;
   for (Node* node : nodes_) {
     const BackupStatus status = node->environment().backup->status();
-    if (status.state == BackupStatus::State::kStandby) continue;
+    if (status.state == BackupStatus::State::kStandby && node->reaches_primary()) continue;
     // Else a node that is restarted again and again would report a backup to which it never gets anything.
     const int64_t lag_max_ms =
         status.uploaded_at_ms == 0 ? 0 : node->options().backup.interval_ms + options_.heartbeat_ms;

@@ -21,6 +21,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr int kNotLoadedCode = 127;
+
 // `list` has a blank before and after each word.
 bool is_among(const std::string& word, std::string_view list) {
   return !word.empty() && list.find(" " + word + " ") != std::string_view::npos;
@@ -79,6 +81,19 @@ std::vector<std::string> variables_of_unit() {
   return names;
 }
 
+// Of a virtual environment of Python, in which a folder has each package's name and version.
+uint64_t digest_of_packages(const fs::path& environment) {
+  uint64_t sum = 1;
+  std::error_code error;
+  for (fs::recursive_directory_iterator at(environment / "lib", error), end; !error && at != end; at.increment(error)) {
+    if (at.depth() == 2) at.disable_recursion_pending();
+    const std::string name = at->path().filename();
+    const bool is_installer = name.starts_with("pip-") || name.starts_with("setuptools-") || name.starts_with("wheel-");
+    if (name.ends_with(".dist-info") && !is_installer) sum += XXH64(name.data(), name.size(), 0);
+  }
+  return error ? 0 : sum;
+}
+
 uint64_t machine_and_network() {
   std::string boot;
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
@@ -98,10 +113,17 @@ Installation InstallationSurvey::take() {
     if (command.if_primary) look_at_command("command " + std::to_string(++number), words_of_command(command.argv));
   }
   std::error_code unknown;
-  const std::string here = fs::current_path(unknown);
+  const std::string here = here_;
+  if (!fs::is_directory(here_, unknown)) note_obstacle("it lacks the working directory " + here);
+  const HostPort& target = options_.proxy.target;
+  const std::string sockets = target.is_unix() ? fs::path(target.host.substr(kUnixScheme.size())).parent_path() : "/";
+  if (!fs::is_directory(sockets, unknown)) note_obstacle("it lacks " + sockets + ", the directory of proxy.target");
+  // Its content may differ between machines.
+  if (!options_.application.compared && is_regular(here_ / ".env")) add_part("settings", here_ / ".env", 0);
   if (!options_.application.compared && has_script_ && !is_among(here, " / /root ") && !is_replicated(here))
     add_part("sources", "the source files in " + here, digest_of_directory(here, true));
-  for (const std::string& path : options_.application.compared.value_or(std::vector<std::string>())) {
+  for (const std::string& named : options_.application.compared.value_or(std::vector<std::string>())) {
+    const std::string path = here_ / named;
     const std::string role = "path " + std::to_string(++number);
     if (is_regular(path)) add_part(role, path, digest_of_file(path));
     if (fs::is_directory(path, unknown)) add_part(role, path, digest_of_directory(path, false));
@@ -114,10 +136,13 @@ void InstallationSurvey::look_at_command(const std::string& role, const std::vec
   sets_library_path_ = std::ranges::any_of(argv, [](const auto& word) { return word.starts_with("LD_LIBRARY_PATH="); });
   for (size_t i = 0; i < argv.size(); ++i) {
     const std::string& word = argv[i];
-    const std::string program = is_program ? find_program(word) : "";
+    const std::string program = is_program ? find_program(word, here_) : "";
     if (i == 0 && program.empty()) note_obstacle("it lacks the program " + word);
     if (!program.empty()) look_at_program(program);
-    const std::string path = program.empty() ? absolute_path(word.substr(word.find('=') + 1)) : program;
+    const fs::path environment = fs::path(program).parent_path().parent_path();
+    if (!options_.application.compared && !program.empty() && is_regular(environment / "pyvenv.cfg"))
+      add_part(role + ", packages", "the packages in " + environment.string(), digest_of_packages(environment));
+    const std::string path = program.empty() ? absolute_path(here_ / word.substr(word.find('=') + 1)) : program;
     const bool is_compared = !options_.application.compared && !is_launcher(path) && !is_replicated(path);
     if (is_compared && is_regular(path) && !is_made_at_run_time(path))
       add_part(role + ", word " + std::to_string(i), path, digest_of_file(path));
@@ -156,7 +181,7 @@ void InstallationSurvey::look_at_libraries(const std::string& path) {
                         {.time_max = std::chrono::seconds(5)});
   if (!listed.ok() || !listed.value().exit_code) return;
   const std::string& said = listed.value().output;
-  if (listed.value().exit_code > 0)
+  if (listed.value().exit_code == kNotLoadedCode)
     return note_obstacle("it cannot load the program: " + said.substr(0, said.find('\n')));
   loadable_[path] = state;
 }
@@ -200,6 +225,8 @@ uint64_t InstallationSurvey::digest_of_directory(const fs::path& top, bool has_o
   size_t entries = 0;
   std::error_code error, unknown;
   fs::recursive_directory_iterator at(top, fs::directory_options::skip_permission_denied, error);
+  if (const fs::path installed = top / "node_modules/.package-lock.json"; has_only_sources && is_regular(installed))
+    sum += digest_of_file(installed);
   for (; !error && at != fs::recursive_directory_iterator(); at.increment(error)) {
     if (++entries > kEntriesMax || is_cancelled_) return 0;
     const fs::path& path = at->path();

@@ -23,8 +23,9 @@ namespace litefs {
 class InstallationSurvey {
  public:
   // With `is_cancelled` a survey ends early, and its result is of no use.
-  InstallationSurvey(const Options& options, const std::atomic<bool>& is_cancelled)
-      : options_(options), is_cancelled_(is_cancelled) {}
+  InstallationSurvey(const Options& options, const std::string& working_directory,
+                     const std::atomic<bool>& is_cancelled)
+      : options_(options), here_(working_directory), is_cancelled_(is_cancelled) {}
 
   // Reads only the files that have changed since the last call.
   Installation take();
@@ -48,6 +49,7 @@ class InstallationSurvey {
   uint64_t digest_of_directory(const std::filesystem::path& top, bool has_only_sources);
 
   const Options& options_;
+  const std::filesystem::path here_;
   const std::atomic<bool>& is_cancelled_;
   Installation found_;
   bool has_script_ = false;

@@ -23,8 +23,10 @@ bool InstallationWatch::is_needed(const Options& options) {
   return options.takes_peers && !options.exec.empty() && options.exec.back().if_primary;
 }
 
-InstallationWatch::InstallationWatch(Node& node)
-    : node_(node), thread_(node.environment().runtime.start_thread("installation", [this] { run(); })) {}
+InstallationWatch::InstallationWatch(Node& node, std::string working_directory)
+    : node_(node),
+      working_directory_(std::move(working_directory)),
+      thread_(node.environment().runtime.start_thread("installation", [this] { run(); })) {}
 
 InstallationWatch::~InstallationWatch() {
   MutexLock lock(mutex_);
@@ -35,7 +37,7 @@ InstallationWatch::~InstallationWatch() {
 void InstallationWatch::run() {
   const Options& options = node_.options();
   Runtime& runtime = node_.environment().runtime;
-  InstallationSurvey survey(options, is_stopping_);
+  InstallationSurvey survey(options, working_directory_, is_stopping_);
   for (;;) {
     const Runtime::TimePoint began = runtime.now();
     Installation found = survey.take();

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <memory>
+#include <string>
 
 #include "node/node.h"
 
@@ -16,7 +17,7 @@ class InstallationWatch {
   static bool is_needed(const Options& options);
 
   // The node outlives the watch.
-  explicit InstallationWatch(Node& node);
+  InstallationWatch(Node& node, std::string working_directory);
   ~InstallationWatch();
   InstallationWatch(const InstallationWatch&) = delete;
   InstallationWatch& operator=(const InstallationWatch&) = delete;
@@ -25,6 +26,7 @@ class InstallationWatch {
   void run();
 
   Node& node_;
+  const std::string working_directory_;
   Mutex mutex_;  // a leaf
   CondVar stopped_;
   std::atomic<bool> is_stopping_{false};

@@ -15,10 +15,18 @@
 
 namespace litefs {
 
-std::string find_program(const std::string& word) {
+std::string named_working_directory() {
+  const char* const named = secure_getenv("PWD");
   std::error_code unknown;
-  if (word.find('/') != std::string::npos)
-    return std::filesystem::is_regular_file(word, unknown) ? absolute_path(word) : "";
+  return named && *named == '/' && std::filesystem::equivalent(named, ".", unknown) ? named : absolute_path(".");
+}
+
+std::string find_program(const std::string& word, const std::string& directory) {
+  std::error_code unknown;
+  if (word.find('/') != std::string::npos) {
+    const std::string file = std::filesystem::path(directory) / word;
+    return std::filesystem::is_regular_file(file, unknown) ? absolute_path(file) : "";
+  }
   const char* const path = secure_getenv("PATH");
   std::istringstream directories(path ? path : "/bin:/usr/bin");
   for (std::string directory; std::getline(directories, directory, ':');) {

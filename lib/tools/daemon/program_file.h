@@ -6,8 +6,11 @@
 
 namespace litefs {
 
+// The working directory as PWD names it. Through a link such as /opt/app/current, it may be another one at each start
+// of the application. To be called at the start of the process, before a deploy can have changed that link.
+std::string named_working_directory();
 // The absolute path at which execvp() finds it. Empty: there is none.
-std::string find_program(const std::string& word);
+std::string find_program(const std::string& word, const std::string& directory = ".");
 // The path of its dynamic loader. Empty: it is static. Nothing: it is no ELF file, or cannot be read.
 std::optional<std::string> loader_of(const std::string& path);
 

@@ -68,7 +68,10 @@ class RunningConfig::Sink final : public LogSink {
 
   void configure(const Options& options) {
     MutexLock lock(mutex_);
-    terminal_ = terminal_log_sink(*clock_, {.timestamps = options.log_timestamps, .json = options.program.log_json});
+    // The sink may hold lines for a slow reader.
+    const std::pair form(options.log_timestamps, options.program.log_json);
+    if (std::exchange(form_, form) != form)
+      terminal_ = terminal_log_sink(*clock_, {.timestamps = form.first, .json = form.second});
     level_ = options.log_level;
   }
 
@@ -90,6 +93,7 @@ class RunningConfig::Sink final : public LogSink {
   std::atomic<LogLevel> level_{LogLevel::kInfo};
   Mutex mutex_;  // a leaf
   std::shared_ptr<LogSink> terminal_ GUARDED_BY(mutex_);
+  std::optional<std::pair<bool, bool>> form_ GUARDED_BY(mutex_);  // of its lines
 };
 
 Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, const MountFlags& flags) {

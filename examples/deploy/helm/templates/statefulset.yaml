@@ -77,6 +77,9 @@ spec:
             {{- with concat $node.env $guest.env }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- $sources := $guest.envFrom }}
           {{- if and .Values.backup.enabled .Values.backup.credentials.fromSecret }}
+          {{- range $guest.env }}
+          {{- if eq .name "AWS_ACCESS_KEY_ID" }}{{ fail "with app.standby, AWS_ACCESS_KEY_ID is the backup's: give the application its key under another name" }}{{ end }}
+          {{- end }}
           {{- $sources = append $sources (dict "secretRef" (dict "name" (include "litefs.bucketSecret" .))) }}
           {{- end }}
           {{- include "litefs.given" (dict "envFrom" $sources) | nindent 10 }}

@@ -29,6 +29,7 @@
 #include "tools/cli/commands/init_regions.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/exec.h"
+#include "tools/daemon/program_file.h"
 
 namespace litefs {
 namespace {
@@ -156,6 +157,7 @@ Result<InitPlan> plan_init(CliCall& call) {
       if (call.has(flag)) return call.wrong("-" + flag + " is for a cluster");
     }
     plan.nodes.push_back({.directory = top, .address = {"", neighbours.node_port}});
+    TRY(neighbours.check(call, plan));
     return plan;
   }
   if (words.size() < (plan.backup_url.empty() ? kInitHostsMin : 2) || words.size() > kInitHostsMax)
@@ -314,6 +316,12 @@ std::string init_service_steps(const InitPlan& plan) {
 std::string init_databases_text(const InitPlan& plan) {
   const InitNode& first = plan.nodes[0];
   const bool is_trial = plan.layout == InitLayout::kOneMachine;
+  const auto has_code = [](const std::string& directory) { return is_inside(absolute_path("."), directory); };
+  if (!plan.is_local() && !plan.command.empty() && std::ranges::any_of(plan.directories, has_code)) {
+    return "The working directory is replicated. If the application's code lies there, deploy on the primary alone, "
+           "between\n"
+           "'litefs app stop' and 'litefs app start': a standby would undo it.\n";
+  }
   if (plan.has_app_dir)
     return is_trial ? "Each node has a directory of its own, which the application finds in $LITEFS_DB_DIR.\n" : "";
   return "Applications open their databases in " +
@@ -417,7 +425,9 @@ Result<std::string> write_read_replicas_unit(const InitPlan& plan) {
   const std::string path = plan.top + "/" + plan.unit_name();
   NewFiles files;
   const Status written = files.write(
-      path, application_unit({plan.user, plan.directories, absolute_path("."), plan.stem(), plan.top}), 0644);
+      path,
+      application_unit({plan.user, plan.directories, named_working_directory(), plan.stem(), plan.target, plan.top}),
+      0644);
   if (!written.ok() && written.error().code() != ErrorCode::kExists) return written.error();
   files.keep();
   return "Start it as a service:\n  systemctl enable --now --no-block " + shell_word(path) + "\n";
@@ -446,8 +456,9 @@ Result<int> init_command(CliCall& call) {
     TRY(files.write(node.directory + "/" + plan.config_name(), config, plan.backup_keys.empty() ? 0644 : 0600));
     TRY(files.write(node.directory + "/" + plan.secret_name(), secret + "\n", 0600));
     if (plan.has_unit())
-      TRY(files.write(node.directory + "/" + plan.unit_name(),
-                      application_unit({plan.user, plan.directories, absolute_path("."), plan.stem()}), 0644));
+      TRY(files.write(
+          node.directory + "/" + plan.unit_name(),
+          application_unit({plan.user, plan.directories, named_working_directory(), plan.stem(), plan.target}), 0644));
     can_lose = what_can_be_lost(TRY(check_init_config(plan, node, config)));
     TRY(posix_file_system()->sync_directory(node.directory));
   }

@@ -1,6 +1,8 @@
 #include "tools/cli/commands/cli_roles.h"
 
+#include <chrono>
 #include <map>
+#include <ostream>
 
 #include "base/text.h"
 #include "json/json.h"
@@ -8,6 +10,8 @@
 
 namespace litefs {
 namespace {
+
+constexpr std::chrono::seconds kHintAfter{30};
 
 // The line for the node.
 Result<std::string> cluster_request_of(CliCall& call) {
@@ -81,7 +85,16 @@ Result<int> handoff_command(CliCall& call) {
     call.show_done(call.out(), successor + " is the primary");
   } else {
     node.set_silence_max(HttpPatience::kLong);
-    call.show_done(call.out(), TRY(node.receive_text(handoff_request(successor))));
+    auto hint_at = std::chrono::steady_clock::now() + kHintAfter;
+    const auto hint = [&] {
+      if (call.has("json") || std::chrono::steady_clock::now() < hint_at) return Status();
+      hint_at = std::chrono::steady_clock::time_point::max();
+      call.err()
+          << "the handoff still waits: 'litefs status' shows for what, and 'litefs promote' here takes the role back"
+          << std::endl;
+      return Status();
+    };
+    call.show_done(call.out(), TRY(node.receive_text(handoff_request(successor), hint)));
   }
   return 0;
 }

@@ -1,5 +1,7 @@
 #include "tools/cli/commands/cli_sync.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <csignal>
@@ -95,10 +97,17 @@ Result<std::string> find_data_dir_of(const std::string& path) {
 // Litestream's form.
 Result<int> sync_database_by_path(CliCall& call) {
   if (call.words().size() > 1) return call.wrong("sync -wait takes at most one database's path");
-  if (call.words().empty()) return sync_the_backup(call, "");
-  std::string name = name_at_node(TRY(call.data_dir()), absolute_path(call.words()[0]));
-  if (name.empty()) name = call.words()[0];
-  if (name.starts_with('/')) return Error(ErrorCode::kNotFound, name + " is not among the node's databases");
+  const std::string path = call.words().empty() ? "" : call.words()[0];
+  std::string name = path.empty() ? "" : name_at_node(TRY(call.data_dir()), absolute_path(path));
+  if (name.empty() && (path.starts_with('/') || (!call.has("url") && access(path.c_str(), F_OK) == 0)))
+    return Error(ErrorCode::kNotFound, path + " is not among the node's databases");
+  if (name.empty()) name = path;
+  // The backup may have all that the primary has, although a failover has set this node's last commits aside.
+  NodeClient node = TRY(call.node());
+  const Result<std::string> kept = post_sync(node, milliseconds(0), TRY(describe_calling_job(node)));
+  const bool is_only_slow = !kept.ok() && kept.error().code() == ErrorCode::kTimedOut &&
+                            TRY(parse_answer(TRY(node.fetch("GET", "/info"))))["isPrimary"].is_true();
+  if (!kept.ok() && !is_only_slow) return kept.error().with_context("the last commits are not confirmed");
   return sync_the_backup(call, name);
 }
 

@@ -134,7 +134,7 @@ bool is_this_machine(const std::string& host) {
 
 std::vector<std::string> with_absolute_program(std::vector<std::string> command) {
   if (command.empty()) return command;
-  if (std::string found = find_program(command.front()); access(found.c_str(), X_OK) == 0)
+  if (std::string found = find_program(command.front(), named_working_directory()); access(found.c_str(), X_OK) == 0)
     command.front() = std::move(found);
   return command;
 }
@@ -167,7 +167,7 @@ Result<UnitUser> find_unit_user(const std::vector<std::string>& paths) {
 }
 
 std::string application_unit(const ApplicationUnit& unit) {
-  const auto& [user, directories, working_directory, stem, config_directory] = unit;
+  const auto& [user, directories, working_directory, stem, target, config_directory] = unit;
   const std::string config = unit_word(config_directory + "/" + stem + ".yml");
   const std::string secret = unit_word(config_directory + "/" + stem + ".secret");
   std::error_code unknown;
@@ -182,6 +182,10 @@ std::string application_unit(const ApplicationUnit& unit) {
        << "# Copy the Environment lines of the application's former unit here.\nEnvironment=HOSTNAME=%H\n"
        << "WorkingDirectory=-" << unit_value(working_directory) << "\nStateDirectory=" << stem << "\n"
        << "ExecStartPre=+chown " << user.name << " " << config << " " << secret << "\n";
+  if (working_directory != absolute_path(".")) text << "Environment=" << unit_word("PWD=" + working_directory) << "\n";
+  const std::string run = std::string(kUnixScheme) + "/run/";
+  if (const size_t slash = target.host.rfind('/'); target.host.starts_with(run) && slash > run.size())
+    text << "RuntimeDirectory=" << unit_word(target.host.substr(run.size(), slash - run.size())) << "\n";
   for (const std::string& directory : directories) {
     text << "ExecStartPre=+mkdir -p " << unit_word(directory) << "\n"
          << "ExecStartPre=-+chown --from=root " << user.name << ":" << user.group << " " << unit_word(directory)

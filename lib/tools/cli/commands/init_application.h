@@ -40,7 +40,8 @@ struct ApplicationUnit {
   UnitUser user{};
   std::vector<std::string> directories{};
   std::string working_directory{};
-  std::string stem{};                     // of the names of its configuration, secret and data directory
+  std::string stem{};  // of the names of its configuration, secret and data directory
+  HostPort target{};
   std::string config_directory = "/etc";  // has the first two
 };
 // The package's unit keeps its service from all files but the node's own, which suits no application.
