@@ -251,7 +251,7 @@ void Passage::wait_for(Awaited awaited, const std::string& database) {
   // A node that has stopped hears of no other primary than the one that it knows.
   const bool none_will_come = parts_.stage == ProxyStage::kClosed &&
                               (parts_.node.role() == NodeRole::kPrimary || parts_.node.primary_url().empty() ||
-                               now_ms - parts_.stage_since_ms >= kClosedWaitMs);
+                               (!parts_.had_primary && now_ms - parts_.stage_since_ms >= kClosedWaitMs));
   if (awaited == Awaited::kPrimary && (waited_ms >= options.primary_wait_ms || none_will_come)) {
     return fail(503, "Proxy error: no primary available", last_failure_.empty() ? "none is known" : last_failure_);
   }
@@ -295,9 +295,9 @@ void Passage::watch_primary() {
   const bool may_go_on = sent_.is_endless ? !is_replaced : has_moved;
   int64_t wait_ms = parts_.options.primary_wait_ms;
   if (is_replaced && (parts_.options.standby || sent_.is_endless)) wait_ms = std::min(wait_ms, kFormerActiveWaitMs);
-  if (!is_replaced && parts_.node.lag_ms() >= kDoubtfulLagMs) sent_.was_primary_silent = true;
-  if (has_moved || (is_primary && parts_.node.lag_ms().value_or(INT64_MAX) < kDoubtfulLagMs))
-    sent_.was_primary_silent = false;
+  const std::optional<int64_t> lag_ms = parts_.node.lag_ms();
+  const bool is_heard = is_primary && parts_.node.reaches_primary() && lag_ms && *lag_ms < kDoubtfulLagMs;
+  sent_.was_primary_silent = (sent_.was_primary_silent || lag_ms >= kDoubtfulLagMs) && !is_heard && !has_moved;
   if (is_replaced && sent_.was_primary_silent) wait_ms = -1;
   if (is_primary || (phase_ == Phase::kAnswered && may_go_on)) {
     sent_.primary_seen_ms = parts_.loop.now_ms();

@@ -74,6 +74,7 @@ struct ProxyParts {
   size_t unanswered = 0;      // of those, the ones whose responses have not begun
   ProxyStage stage = ProxyStage::kServing;
   int64_t stage_since_ms = 0;
+  bool had_primary = false;  // when the stop began
   int64_t notes_site_ms = 0;  // when Passage::note_site() is due
 };
 
@@ -126,7 +127,7 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr int64_t kWatchResponseEveryMs = 500;
   // A primary that has handed off has ended its application before. Only its last words may come.
   static constexpr int64_t kFormerActiveWaitMs = 3000;
-  // For so long a node that has stopped tries its last primary, which may still be taking over.
+  // For so long a node that has stopped tries a primary that was away before the stop.
   static constexpr int64_t kClosedWaitMs = 5000;
   // Not every application answers "Expect: 100-continue".
   static constexpr int64_t kContinueWaitMs = 500;

@@ -115,6 +115,7 @@ void LoopProxy::enter(ProxyStage stage) {
   asked_stage_ = stage;
   if (stage == ProxyStage::kClosed) node_.share_port(kProxyPreface, nullptr);
   loop_->post([this, stage] {
+    if (parts_->stage == ProxyStage::kServing) parts_->had_primary = node_.is_primary() || node_.reaches_primary();
     parts_->stage = stage;
     parts_->stage_since_ms = loop_->now_ms();
     parts_->pool.drop(parts_->application);  // an application may wait for its idle connections before it ends

@@ -146,6 +146,10 @@ class ThreeMachines(ServeCase):
         self.succeeds_on(first, script)
         for node in reversed(self.nodes):
             self.succeeds_on(node, f"cp -p {self.top}/cluster/{node.host}/litefs* /etc/")
+            config = node.directory / "etc/litefs.yml"  # so that a busy machine causes no election and no failure
+            patient = config.read_text().replace("  raft:\n", "  raft:\n    election-timeout: 12s\n")
+            config.write_text(patient.replace("redirect-timeout: 30s", "redirect-timeout: 100s\n  target-timeout: 100s")
+                              .replace("  at: response\n", "  at: response\n  timeout: 100s\n"))
             node.start(wait=False, flags=[])
             node.until_logged("proxy listening")  # so the empty machines are the first to ask for the lease
         self.succeeds_on(first, "litefs wait -timeout 1h")

@@ -144,6 +144,7 @@ class Requests(Watched):
         start_all(patient(nodes, "6s"))
         make_primary(primary)
         until(lambda: ask(others[0], "/cached", "POST").node == primary.name)
+        self.succeeds(others[0], "wait", "-max-lag", "2s", "-timeout", "1h")
         request = later(ask, others[0], "/hang", "POST")
         until(lambda: "/hang" in ask(primary, "/counts").text)
         primary.freeze()
@@ -155,6 +156,7 @@ class Requests(Watched):
         primary.kill()
         request = later(ask, replica, "/", "POST")
         replica.until_logged("waits for a primary")
+        until(lambda: "reaches no primary" in replica.litefs("status").stdout)
         replica.stop()
         self.assertEqual(request.result().status, 503)
 
