@@ -40,7 +40,7 @@ std::string defaulted_fields(const Options& options) {
       proxy.write_ms, proxy.idle_ms);
   const BackupOptions& backup = options.backup;
   add(backup.s3.uses_instance_role, backup.s3.hides_credentials, backup.interval_ms, backup.retention_ms,
-      backup.stop_timeout_ms, backup.restores_if_empty);
+      backup.stop_timeout_ms, backup.restores_if_empty, backup.heartbeat_ms);
   add(options.changes.has_shadow_tables, options.changes.retention_ms, options.changes.log_bytes_max);
   return text;
 }
@@ -62,7 +62,7 @@ std::string fields_with(const std::string& key, const std::string& value) {
 
 // One value of each type, and the words that the key's explanation quotes.
 std::vector<std::string> values_to_try(const KeyReference& key) {
-  std::vector<std::string> values{"true", "false", "7", "7s", "7MB"};
+  std::vector<std::string> values{"true", "false", "7", "7s", "7m", "7MB"};
   std::istringstream meaning(key.meaning);
   for (std::string word; std::getline(meaning, word, '`') && std::getline(meaning, word, '`');) values.push_back(word);
   return values;

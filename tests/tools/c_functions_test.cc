@@ -60,6 +60,7 @@ const std::map<std::string, std::string> kWithoutCFunction = {
     {"config", "litefs_open() checks the configuration, and the program has written it"},
     {"databases", "it prints a part of Litestream's configuration file"},
     {"run", "it starts another program"},
+    {"app", "it controls a program that the node starts, and a linking program is the application itself"},
     {"mount", "a linking program has the VFS in place of a mount"},
     {"page", "it prints a link for a browser"},
     {"doctor", "it checks a machine for an operator, also when no node can start"},
