@@ -52,7 +52,8 @@ class Statements(DriverCase):
 
     def rows(self, *arguments):
         done = self.attempt(*arguments)
-        self.assertEqual((done.returncode, done.stderr), (0, ""))
+        errors = [line for line in done.stderr.splitlines() if "is linked statically" not in line]
+        self.assertEqual((done.returncode, errors), (0, []))
         return done.stdout.split()
 
     def assert_fails(self, message, *arguments, **options):

@@ -160,7 +160,7 @@ class Page(Case):
         page.shows("#nodes li", f"{old.name} down")
         broken.touch()
         nodes.remove(old)
-        until(lambda: primary_of(nodes).litefs("handoff").returncode == 0)
+        until(lambda: "exited with code 7" in primary_of(nodes).litefs("app", "restart").stderr)
         until(lambda: re.match("Outage.*keeps failing.*is not connected", " ".join(page.texts("#notices li"))))
         page.shows("#runs li", "the application exited with code 7")
         page.shows("#runs pre", "cannot read <img src=x>")
