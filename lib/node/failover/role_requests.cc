@@ -22,7 +22,7 @@ constexpr int64_t kPassMaxMs = 10'000;
 // How long a static promotion waits to hear of epochs that other nodes know. It can do without them.
 constexpr int64_t kEpochsMaxMs = 1000;
 constexpr int64_t kTurnPauseMs = 200;
-constexpr int64_t kTakeBackMaxMs = 60'000;
+constexpr int64_t kTakeOverMaxMs = 60'000;
 constexpr const char* kWhereToHandOff = "hand off %, or run 'litefs promote' on the successor";
 constexpr const char* kWhereToControl = "run this %";
 // Longer than any sleep of SQLite's busy handler.
@@ -351,7 +351,9 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
   const Status passed = wait_for([&](LeaseDone done) { machine_.hand_off(name, std::move(done)); });
   if (!passed.ok()) note_choice(former);
   TRY(passed);
-  if (!wait(kPassMaxMs, [&] { return machine_.tracker().announced() > epoch; })) {
+  // A slow successor's application must be checked too.
+  const int64_t max_ms = is_checked ? kTakeOverMaxMs : kPassMaxMs;
+  if (!wait(max_ms, [&] { return machine_.tracker().announced() > epoch; })) {
     return Error(ErrorCode::kTimedOut,
                  "this node has handed off, and the successor has not taken over; see 'litefs status'");
   }
@@ -376,7 +378,7 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
 Error RoleRequests::take_role_back(const Error& why) {
   parts_.env.log.warning("this node takes the role back").error(why);
   ApplicationCheck check(parts_, machine_, interruption());
-  const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kTakeBackMaxMs);
+  const auto until = parts_.env.runtime.now() + std::chrono::milliseconds(kTakeOverMaxMs);
   Status taken;
   while (!(taken = become_primary(false)).ok() && !is_stopping_ && parts_.env.runtime.now() < until)
     wait(kTurnPauseMs, [this] { return machine_.role() == NodeRole::kPrimary; });
