@@ -49,6 +49,7 @@ ROUTES = {
     "/openapi.json": Route("read", READS),
     "/promote": Route("admin", {"POST": 200}),
     "/handoff": Route("admin", {"POST": 500}, "?nodeID=nobody"),
+    "/app": Route("admin", {"POST": 409}, "?action=restart"),
     "/import": Route("admin", {"POST": 200}, "?name=imported.db"),
     "/cluster": Route("read", READS),
     "/cluster/change": Route("admin", {"POST": 409}, "?action=init"),
