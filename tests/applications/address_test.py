@@ -147,7 +147,7 @@ class ThreeMachines(ServeCase):
         for node in reversed(self.nodes):
             self.succeeds_on(node, f"cp -p {self.top}/cluster/{node.host}/litefs* /etc/")
             config = node.directory / "etc/litefs.yml"  # so that a busy machine causes no election and no failure
-            patient = config.read_text().replace("  raft:\n", "  raft:\n    election-timeout: 12s\n")
+            patient = config.read_text().replace("  raft:\n", "  raft:\n    election-timeout: 10s\n")
             config.write_text(patient.replace("redirect-timeout: 30s", "redirect-timeout: 100s\n  target-timeout: 100s")
                               .replace("  at: response\n", "  at: response\n  timeout: 100s\n"))
             node.start(wait=False, flags=[])
