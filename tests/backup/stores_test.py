@@ -6,6 +6,7 @@ The cases run in the sandbox of tests/support, which has no network but its own 
 
 import base64
 import concurrent.futures
+import fcntl
 import hashlib
 import os
 import random
@@ -166,6 +167,16 @@ class Directory(AnyStore, StoreCase):
         modes = {str(path.relative_to(root)): path.stat().st_mode & 0o777 for path in (root, *root.rglob("*"))}
         self.assertEqual(modes, {".": 0o700, ".new": 0o700, ".lock": 0o600, "log": 0o700, "log/a": 0o700,
                                  "log/a/1": 0o600})
+
+    def test_a_frozen_writer_loses_its_lock_and_its_write(self):
+        store = self.open()
+        store.put("a", b"1", "put-if-absent")
+        (frozen := self.top / "above/backup/.new/frozen").write_text("2")
+        with open(self.top / "above/backup/.lock", "a") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            store.put("b", b"3", "put-if-absent")
+            self.assertFalse(os.path.samestat(os.fstat(lock.fileno()), os.stat(lock.name)))
+        self.assertEqual((store.get("b"), frozen.exists()), (b"3", False))
 
     def test_what_a_crash_has_left_is_not_listed_and_goes_after_a_day(self):
         (unfinished := self.top / "above/backup/.new").mkdir(parents=True)

@@ -1,7 +1,6 @@
 """A backup never fails silently: what the routes, `status`, the metrics and `doctor` say of a store in a directory."""
 
 import contextlib
-import fcntl
 import json
 import re
 import socket
@@ -180,22 +179,20 @@ class Trouble(WatchCase):
         self.assertRegex(doctor(node, "-url", node.url), r"\Aok: the store has all commits.*\Z")
 
     def test_the_lag_is_the_age_of_the_oldest_commit_that_the_store_lacks_even_without_an_error(self):
-        node = self.primary()
+        node = self.primary(interval="1h")
         node.stop()  # for one interval, a commit that is stored may still count as the oldest
         self.sync(node.start())
-        with open(self.store / ".lock", "a") as lock:
-            fcntl.lockf(lock, fcntl.LOCK_EX)  # uploads hang
-            began = time.time()
-            node.sql("app.db", ROW)
-            first = until_backup(node, lambda now: now["lag_ms"] > 300)
-            self.assertLessEqual(first["lag_ms"], (time.time() - began) * 1000 + 2)
-            self.assertEqual(first["databases_behind"], 1)
-            node.sql("app.db", ROW)
-            node.sql("new.db", TABLE)
-            self.assertGreaterEqual(until_backup(node, lambda now: now["databases_behind"] == 2)["lag_ms"],
-                                    first["lag_ms"])
-            self.assertGreater(metrics_of(node)["lag_seconds"], 0.3)
-            self.assertRegex(node.litefs("status").stdout, r", 2 databases .* behind\n")
+        began = time.time()
+        node.sql("app.db", ROW)
+        first = until_backup(node, lambda now: now["lag_ms"] > 300)
+        self.assertLessEqual(first["lag_ms"], (time.time() - began) * 1000 + 2)
+        self.assertEqual(first["databases_behind"], 1)
+        node.sql("app.db", ROW)
+        node.sql("new.db", TABLE)
+        self.assertGreaterEqual(until_backup(node, lambda now: now["databases_behind"] == 2)["lag_ms"], first["lag_ms"])
+        self.assertGreater(metrics_of(node)["lag_seconds"], 0.3)
+        self.assertRegex(node.litefs("status").stdout, r", 2 databases .* behind\n")
+        self.sync(node)
         until_backup(node, lambda now: (now["lag_ms"], now["databases_behind"]) == (0, 0))
 
     def test_a_store_that_cannot_be_used_is_reported_until_it_is_back_also_after_a_restart(self):

@@ -169,21 +169,53 @@ class DirectoryStore final : public ObjectStore {
 
   Status publish(const std::string& temporary, const std::string& key, const Condition& condition) {
     const std::string path = root_ + key;
-    if (!condition) return env_.files.rename(temporary, path);
-    const std::unique_ptr<File> lock = TRY(env_.files.open(root_ + ".lock", OpenMode::kCreate));
-    keep_private(lock->path(), 0600);  // whoever can read the file can hold a lock on it
-    for (const auto until = env_.runtime.now() + kDirectoryLockMax;; env_.runtime.sleep_for(kDirectoryLockPause)) {
-      Status locked = lock->try_lock(0, 1, LockKind::kExclusive);
-      if (locked.ok()) break;
-      if (locked.error().code() != ErrorCode::kBusy) return locked;
-      TRY(check_running());
-      if (env_.runtime.now() >= until) return Error(ErrorCode::kTimedOut, lock->path() + " stays locked");
-    }
+    if (!condition) return put_in_place(temporary, path);
+    const std::unique_ptr<File> lock = TRY(take_lock(temporary));
     const bool exists = TRY(env_.files.exists(path));
     if (condition->empty() && exists) return Error(ErrorCode::kExists, path + " exists");
     if (!condition->empty() && (!exists || TRY(get_versioned(key)).version != *condition))
       return Error(ErrorCode::kExists, path + " has changed");
-    return env_.files.rename(temporary, path);
+    return put_in_place(temporary, path);
+  }
+
+  Status put_in_place(const std::string& temporary, const std::string& path) {
+    Status renamed = env_.files.rename(temporary, path);
+    if (renamed.ok() || renamed.error().code() != ErrorCode::kNotFound || TRY(env_.files.exists(temporary)))
+      return renamed;
+    return Error(ErrorCode::kUnavailable, "another writer has cancelled the write of " + path);
+  }
+
+  Result<std::unique_ptr<File>> take_lock(const std::string& temporary) {
+    for (const auto until = env_.runtime.now() + kDirectoryLockMax;; env_.runtime.sleep_for(kDirectoryLockPause)) {
+      Result<std::unique_ptr<File>> lock = try_lock(root_ + ".lock");
+      if (lock.ok() || lock.error().code() != ErrorCode::kBusy) return lock;
+      TRY(check_running());
+      if (env_.runtime.now() >= until) return break_lock(temporary);
+    }
+  }
+
+  Result<std::unique_ptr<File>> try_lock(const std::string& path) {
+    std::unique_ptr<File> lock = TRY(env_.files.open(path, OpenMode::kCreate));
+    keep_private(path, 0600);  // whoever can read the file can hold a lock on it
+    TRY(lock->try_lock(0, 1, LockKind::kExclusive));
+    return lock;
+  }
+
+  // The holder may be frozen. Whoever has opened the old lock has made its temporary file before that, and cannot
+  // publish without it. The first removal is for a crash before the second.
+  Result<std::unique_ptr<File>> break_lock(const std::string& temporary) {
+    TRY(remove_other_temporaries(temporary));
+    std::unique_ptr<File> lock = TRY(try_lock(temporary + ".lock"));
+    TRY(put_in_place(temporary + ".lock", root_ + ".lock"));
+    TRY(remove_other_temporaries(temporary));
+    return lock;
+  }
+
+  Status remove_other_temporaries(const std::string& temporary) {
+    for (const std::string& name : TRY(env_.files.list(root_ + ".new"))) {
+      if (const std::string path = root_ + ".new/" + name; path != temporary) TRY(env_.files.remove_if_there(path));
+    }
+    return {};
   }
 
   // In the order of the keys, where "a-b" comes before what is in the folder "a".
