@@ -1,6 +1,7 @@
 #include "config/durability.h"
 
 #include <algorithm>
+#include <functional>
 #include <sstream>
 
 #include "base/glob.h"
@@ -11,6 +12,7 @@ namespace {
 
 // What and_also() makes of a quorum and a number of replicas.
 constexpr const char* kQuorumAnd = "quorum+replicas=";
+constexpr const char* kStandbyOrBackup = "standby-or-backup";
 constexpr int64_t kCommitTimeoutMaxMs = 3'600'000;
 
 Error is_not(const std::string& value, const std::string& allowed) {
@@ -20,6 +22,12 @@ Error is_not(const std::string& value, const std::string& allowed) {
 std::string without_spaces(std::string text) {
   std::erase(text, ' ');
   return text;
+}
+
+template <class Holds>
+bool holds_for_any(const DurabilityOptions& all, const Holds& holds) {
+  return holds(all.otherwise) ||
+         std::ranges::any_of(all.rules, [&](const DurabilityOptions::Rule& rule) { return holds(rule.durability); });
 }
 
 }  // namespace
@@ -33,16 +41,17 @@ Durability Durability::and_also(const Durability& other) const {
 Status Durability::set(const std::string& key, const std::string& value) {
   if (key == "level") {
     if (value.starts_with("replicas:")) return set("replicas", without_spaces(value.substr(value.find(':') + 1)));
-    if (value != "async" && value != "quorum" && value != "backup")
-      return is_not(value, "async, quorum, backup or 'replicas: N'");
+    if (value != "async" && value != "quorum" && value != "backup" && value != kStandbyOrBackup)
+      return is_not(value, "async, quorum, backup, standby-or-backup or 'replicas: N'");
     level = value == "quorum" ? Level::kQuorum : Level::kAsync;
-    in_backup = value == "backup";
+    or_standby = value == kStandbyOrBackup;
+    in_backup = value == "backup" || or_standby;
     replicas = 0;
   } else if (key == "replicas") {
     const bool is_number = !value.empty() && value.find_first_not_of("0123456789") == std::string::npos;
     if (!is_number || value.size() > 2) return is_not(value, "a number of replicas, 0 to 99");
     level = Level::kReplicas;
-    in_backup = false;
+    in_backup = or_standby = false;
     replicas = static_cast<uint32_t>(std::stoul(value));
   } else if (key == "durable") {
     durable = TRY(parse_bool(value));
@@ -77,7 +86,7 @@ Status Durability::set_words(const std::string& words) {
 }
 
 std::string Durability::words() const {
-  if (in_backup) return "backup, timeout=" + std::to_string(timeout_ms) + "ms";
+  if (in_backup) return (or_standby ? kStandbyOrBackup : "backup") + (", timeout=" + std::to_string(timeout_ms) + "ms");
   if (level == Level::kAsync) return "async";
   const std::string count = std::to_string(replicas);
   return (level == Level::kReplicas ? "replicas=" + count
@@ -94,19 +103,16 @@ const Durability& DurabilityOptions::wanted_of(const std::string& name) const {
   return otherwise;
 }
 
-bool DurabilityOptions::has_backup_level() const {
-  return otherwise.in_backup ||
-         std::any_of(rules.begin(), rules.end(), [](const Rule& rule) { return rule.durability.in_backup; });
-}
+bool DurabilityOptions::has_backup_level() const { return holds_for_any(*this, std::mem_fn(&Durability::in_backup)); }
 
-bool DurabilityOptions::waits_for_replicas() const {
-  return otherwise.waits() ||
-         std::any_of(rules.begin(), rules.end(), [](const Rule& rule) { return rule.durability.waits(); });
-}
+bool DurabilityOptions::has_standby_level() const { return holds_for_any(*this, std::mem_fn(&Durability::or_standby)); }
+
+bool DurabilityOptions::needs_store() const { return holds_for_any(*this, std::mem_fn(&Durability::needs_store)); }
+
+bool DurabilityOptions::waits_for_replicas() const { return holds_for_any(*this, std::mem_fn(&Durability::waits)); }
 
 bool DurabilityOptions::has_level(Durability::Level level) const {
-  return otherwise.level == level ||
-         std::any_of(rules.begin(), rules.end(), [&](const Rule& rule) { return rule.durability.level == level; });
+  return holds_for_any(*this, [level](const Durability& one) { return one.level == level; });
 }
 
 }  // namespace litefs

@@ -14,6 +14,7 @@ struct Durability {
     kAsync,     // for nothing
     kReplicas,  // for `replicas` of them; with 0 for none, but the lease is looked at on a mount, too
     kQuorum,    // for a majority of the voters, the primary among them
+    kAllVoters,  // for each of several voters. Only the output gate asks for that, in the backup's place
   };
   Level level = Level::kAsync;
   uint32_t replicas = 0;
@@ -21,8 +22,11 @@ struct Durability {
   int64_t timeout_ms = 5000;
   bool falls_back = false;  // behind the timeout the commit succeeds as an asynchronous one
   bool in_backup = false;   // the backup must have it, too. Only responses wait for that
+  bool or_standby = false;  // in the backup's place, all voters of the bucket's lease will do
 
-  bool waits() const { return level == Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
+  bool waits() const { return level >= Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
+  // Whether nothing is confirmed while the store is away.
+  bool needs_store() const { return in_backup && !or_standby; }
   // What is at least this and `other`.
   Durability and_also(const Durability& other) const;
   // Sets level, replicas, durable, timeout or on-timeout. kInvalid says what is allowed.
@@ -51,7 +55,11 @@ struct DurabilityOptions {
   Durability of(const std::string& name) const { return holds_commits() ? wanted_of(name) : Durability(); }
   bool has_level(Durability::Level level) const;
   bool has_backup_level() const;
+  bool has_standby_level() const;
+  bool needs_store() const;
   bool waits_for_replicas() const;
+  // Whether a replica may have confirmed commits that the backup lacks.
+  bool relies_on_replicas() const { return waits_for_replicas() || has_standby_level(); }
   // Whether a confirmation needs more than this node, for any database.
   bool wants_copies() const {
     return has_level(Durability::Level::kReplicas) || has_level(Durability::Level::kQuorum) || has_backup_level();

@@ -163,7 +163,8 @@ constexpr KeyReference kKeyReferences[] = {
      "How long one transaction of a replica, or its HALT lock, may keep other writers out: `1s` to `24h`."},
     {"durability.level", kNewKey, "async", "",
      "What a write waits for: nothing (`async`), a majority (`quorum`), or the store of `backup.url` (`backup`; with "
-     "raft, etcd or Consul also a majority)."},
+     "raft, etcd or Consul also a majority). With the lease in the bucket, `standby-or-backup` takes the other "
+     "candidates or the store, whichever is first."},
     {"durability.replicas", kNewKey, "", "", "In place of `level`: the number of replicas that a commit waits for."},
     {"durability.durable", kNewKey, "false", "", "Counts a node only after it has synced the transaction to disk."},
     {"durability.timeout", kNewKey, "5s", "", "How long a commit or a response waits."},
@@ -175,7 +176,7 @@ constexpr KeyReference kKeyReferences[] = {
     {"durability.unguarded-writers", kNewKey, "allow", "",
      "With `refuse`, `litefs serve` lets only programs with the preloaded library write a database whose commits "
      "wait."},
-    {"durability.at", kNewKey, "commit", "`response` with the level `backup`",
+    {"durability.at", kNewKey, "commit", "`response` with the levels that name the backup",
      "What waits: each `commit`, or each `response` of the proxy and `litefs sync`. With `group` both wait, and the "
      "commits of an embedded node share round trips."},
     {"application.health-url", kNewKey, "", "",

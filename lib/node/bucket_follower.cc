@@ -60,7 +60,7 @@ Epoch BucketFollower::overwritten_epoch() {
   if (std::exchange(holder_epoch_, epoch) != epoch) holder_since_ms_ = now_ms();
   // A dead holder's lease would have been taken by now.
   const bool is_settled = now_ms() - holder_since_ms_ > 2 * parts_.options.lease.coordinator.ttl_ms;
-  return is_settled && !is_asking_ && !parts_.options.durability.waits_for_replicas() ? epoch : Epoch();
+  return is_settled && !is_asking_ && !parts_.options.durability.relies_on_replicas() ? epoch : Epoch();
 }
 
 // By a job of the role machine. kCancelled: the node has a better source by now.

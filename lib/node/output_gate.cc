@@ -22,6 +22,9 @@ constexpr std::chrono::milliseconds kRemovalSettles{20};
 constexpr int64_t kRoundCountsForNs = 100'000'000;
 // All writes wait meanwhile.
 constexpr int64_t kLastCommitsMaxMs = 2000;
+// So long has the standby before an upload is hurried, which costs a request.
+constexpr std::chrono::milliseconds kStandbyHeadStart{200};
+constexpr std::chrono::milliseconds kStandbyLookEvery{5};
 // Each costs is_clear() a system call.
 constexpr size_t kClearDatabasesMax = 8;
 
@@ -72,6 +75,15 @@ struct OutputGate::Round {
     CHECK_GT(steps, 0U);  // else the round's waits have been answered without this step
     ++steps;
   }
+};
+
+// A step that the backup or the standby can end well. It fails when both have, with the backup's error.
+struct OutputGate::Upload {
+  std::atomic<bool> has_ended{false};
+  std::atomic<size_t> standby_waits{0};  // that have not succeeded
+  std::atomic<bool> has_standby_failed{false};
+  std::atomic<int> ways{1};  // that have not failed
+  Status uploaded;           // set before the backup's way counts as failed
 };
 
 OutputGate::OutputGate(RoleParts parts, DatabaseRelay& relay, const PrimaryTracker& tracker)
@@ -321,6 +333,7 @@ void OutputGate::replicate(const std::shared_ptr<Round>& round) {
   round->is_sent = true;
   const int64_t allowance_ms = parts_.env.keeper ? parts_.env.keeper->allowance_ms() : 0;
   Positions for_backup;
+  bool or_standby = true;
   for (const auto& [name, position] : round->positions) {
     Durability durability = durability_.wanted_of(name);
     durability.timeout_ms = asked_ms != 0 ? asked_ms : durability.timeout_ms + allowance_ms;
@@ -328,12 +341,13 @@ void OutputGate::replicate(const std::shared_ptr<Round>& round) {
     if (!database || position.txid.value == 0 || (!database->exists() && position.epoch != parts_.databases.epoch()))
       continue;  // nobody acknowledges a deletion of long ago
     if (durability.in_backup) for_backup.emplace_back(name, position);
+    if (durability.needs_store()) or_standby = false;
     round->add_step();
     parts_.gate.replicate_later(database, position.txid, durability,
                                 [this, round](const Status& replicated) { step_ended(round, replicated); });
   }
-  if (!for_backup.empty())
-    upload(round, for_backup, asked_ms != 0 ? asked_ms : durability_.wanted_of(scope.name).timeout_ms + allowance_ms);
+  const int64_t timeout_ms = asked_ms != 0 ? asked_ms : durability_.wanted_of(scope.name).timeout_ms + allowance_ms;
+  if (!for_backup.empty()) upload(round, for_backup, timeout_ms, or_standby);
   step_ended(round, {});
 }
 
@@ -448,15 +462,44 @@ OutputGate::Positions OutputGate::unconfirmed_positions(const Round& round) {
 }
 
 // One at a time is enough, as the uploader takes all that is committed.
-void OutputGate::upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms) {
-  const Runtime::TimePoint until = parts_.env.runtime.now() + std::chrono::milliseconds(timeout_ms);
+void OutputGate::upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms,
+                        bool or_standby) {
+  const Runtime::TimePoint began = parts_.env.runtime.now();
+  const auto step = std::make_shared<Upload>();
+  const auto way_ended = [this, round, step](bool is_confirmed) {
+    if ((is_confirmed || --step->ways == 0) && !step->has_ended.exchange(true))
+      step_ended(round, is_confirmed ? Status() : step->uploaded);
+  };
   round->add_step();
-  uploads_.post_or_run([this, round, positions, until] {
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - parts_.env.runtime.now());
-    const BackupControl::Wait wait{.timeout_ms = std::max<int64_t>(0, left.count()),
-                                   .is_cancelled = [this] { return is_stopping_.load(); }};
+  step->ways += or_standby;
+  step->standby_waits = positions.size();
+  for (size_t i = 0; or_standby && i < positions.size(); ++i) {
+    const auto replicated = [step, way_ended](const Status& status) {
+      if (status.ok() ? --step->standby_waits == 0 : !step->has_standby_failed.exchange(true)) way_ended(status.ok());
+    };
+    const auto& [name, position] = positions[i];
+    const Durability by_voters{.level = Durability::Level::kAllVoters,
+                               .durable = durability_.wanted_of(name).durable,
+                               .timeout_ms = timeout_ms};
+    if (const std::shared_ptr<Database> database = parts_.store.find(name)) {
+      parts_.gate.replicate_later(database, position.txid, by_voters, replicated);
+    } else {
+      replicated(lost_role());
+    }
+  }
+  uploads_.post_or_run([=, this] {
+    Runtime& runtime = parts_.env.runtime;
+    const auto is_needless = [this, step] { return step->has_ended || is_stopping_; };
+    while (or_standby && !is_needless() && runtime.now() < began + kStandbyHeadStart &&
+           parts_.followers.has_all_voters())
+      runtime.sleep_for(kStandbyLookEvery);
+    if (step->has_ended) return;
+    const auto spent = std::chrono::floor<std::chrono::milliseconds>(runtime.now() - began);
+    const BackupControl::Wait wait{.timeout_ms = std::max<int64_t>(0, timeout_ms - spent.count()),
+                                   .is_cancelled = is_needless};
     BackupControl* const backup = parts_.env.backup;
-    step_ended(round, backup ? backup->upload(positions, wait) : Error(ErrorCode::kUnavailable, "there is no backup"));
+    step->uploaded = backup ? backup->upload(positions, wait) : Error(ErrorCode::kUnavailable, "there is no backup");
+    way_ended(step->uploaded.ok());
   });
 }
 

@@ -7,6 +7,8 @@
 // 2. The databases that have moved since they were last confirmed go to the replicas, and to the backup.
 // 3. When these have them, and the node still holds the lease of that term, the round's waits succeed.
 //
+// At the level standby-or-backup the first of the two is enough, and the upload is hurried only if the standby is slow.
+//
 // Steps 2 and 3 of several rounds overlap, so a wait takes one round trip. After an error the commits may last or not.
 // A wait that names a database is about that one alone, and no other holds it up (round_queue.h).
 //
@@ -69,6 +71,7 @@ class OutputGate final : private NodeWatcher {
   using Positions = std::vector<std::pair<std::string, Position>>;
   using Gaps = std::vector<UnreadableFiles::Gap>;
   struct Round;
+  struct Upload;
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override;
   void database_changed(const std::string& name) override;
@@ -89,7 +92,7 @@ class OutputGate final : private NodeWatcher {
   void forget_confirmed(const IsConfirmed& is_confirmed);
   bool is_backed_up(Database& database) const;
   bool has_read_all_databases();
-  void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms);
+  void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms, bool or_standby);
   void step_ended(const std::shared_ptr<Round>& round, const Status& status);
 
   const RoleParts parts_;

@@ -279,6 +279,47 @@ class Standby(OutageCase, ProxyCase):
         self.assertEqual((self.top / "starts").read_text(), "\n")
         self.assert_stored(active, [1, 3])
 
+    def confirming_pair(self):
+        """The store is away, and lacks the confirmed row 2."""
+        nodes = self.pair_at("standby-or-backup")
+        self.cut_off(*nodes)
+        nodes[0].until_logged(GOES_ON)
+        self.assertEqual(ask(nodes[1], "/2", "POST").text, "[1, 2]\n")
+        return nodes
+
+    def test_a_standby_confirms_in_the_place_of_the_store(self):
+        active, standby = nodes = self.confirming_pair()
+        self.assertEqual([ask(node, "/").text for node in nodes], ["[1, 2]\n"] * 2)
+        self.assertNotIn("writes fail", active.litefs("status").stdout)
+        active.kill()
+        self.reconnect(standby)
+        primary_of([standby])
+        self.assertEqual(ask(standby, "/3", "POST").text, "[1, 2, 3]\n")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
+
+    def test_an_emptied_standby_does_not_go_on_from_the_store_alone(self):
+        active, standby = nodes = self.confirming_pair()
+        active.kill()
+        standby.kill()
+        shutil.rmtree(standby.data)
+        self.reconnect(*nodes)
+        self.until_told(standby.start(wait=False), "the backup may lack the last confirmed writes")
+        active.start(wait=False)
+        until(lambda: ask(primary_of(nodes), "/3", "POST").status == 200)
+        self.assertEqual(ask(standby, "/").text, "[1, 2, 3]\n")
+
+    def test_two_emptied_nodes_go_on_from_the_store(self):
+        nodes = self.pair_at("standby-or-backup")
+        self.assert_stored(nodes[0], [1])
+        self.cut_off(*nodes)
+        for node in nodes:
+            node.kill()
+            shutil.rmtree(node.data)
+        self.reconnect(*nodes)
+        for node in nodes:
+            node.start(wait=False)
+        primary_of(nodes).until_rows([1])
+
     def test_a_standby_that_has_the_store_takes_over_from_a_frozen_primary(self):
         active, standby = nodes = self.pair_at("async")
         self.cut_off(*nodes)

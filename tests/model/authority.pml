@@ -25,6 +25,7 @@
  * ONE_PRIMARY       check that no epoch has two primaries
  * NO_LOSS           check that no primary lacks a write that an earlier epoch of its generation has confirmed
  * BACKUP            the lease is in the bucket, and the backup confirms writes. Otherwise a quorum does
+ * STANDBY           with BACKUP: all voters together confirm writes too. They are nodes 0 and 1 at first, and change
  * FORCE             one promotion may be forced
  * WIPE              a set of nodes, as bits. One disk may be emptied, lose DATA/node, or become a copy of a peer's
  * ROLLBACK          such a set. One disk may be replaced by an earlier copy of itself
@@ -71,6 +72,7 @@ byte derived; /* have got it on a copy of their own disk */
 typedef Term {
   byte role;
   byte voters; /* the machines whose second id is the voter */
+  byte all_voters; /* as `all_voters` was when the node took the lease, or has set it since */
   byte heard;  /* ids: of those that have promised, and from WON on of those that have said that they are synced */
   bit has_stand_ins; /* which the note does not name yet */
   byte best_rank;
@@ -88,6 +90,9 @@ byte holder = NOBODY; /* the machine that may store the note */
 byte granted;         /* the highest epoch, where the voters can change */
 byte note;            /* the voters, as in Term */
 
+byte all_voters = (STANDBY -> 3 : 0); /* the ids that can confirm in the backup's place; none, or at least two */
+#define COUNTS_REPLICAS (!BACKUP || STANDBY)
+
 byte backup_log;
 byte sealed_epoch = 1;
 byte sealed_by;
@@ -95,13 +100,13 @@ byte sealed_by;
 byte forced_epoch; /* begins the second generation; 0: there is none */
 #define GENERATION(epoch) (forced_epoch != 0 && (epoch) >= forced_epoch)
 
-/* Rule 3. As in the product, the synced epoch counts only where commits wait for a quorum. */
-#define NEEDS_SYNCED (!BACKUP || FORCE) /* otherwise it is left out, to save states */
+/* Rule 3. As in the product, the synced epoch counts only where voters confirm commits. */
+#define NEEDS_SYNCED (COUNTS_REPLICAS || FORCE) /* otherwise it is left out, to save states */
 #define LATEST(i) MAX(disk[i].synced, EPOCH_OF(disk[i].log))
-#if BACKUP || BUG_IGNORES_SYNCED
+#if !COUNTS_REPLICAS || BUG_IGNORES_SYNCED
 #define SYNCED(i) 1
 #else
-#define SYNCED(i) LATEST(i)
+#define SYNCED(i) (BACKUP && term[n].all_voters == 0 -> 1 : LATEST(i))
 #endif
 #define POSITION(i) ((EPOCH_OF(disk[i].log) - 1) * 4 + TXID(disk[i].log))
 #define RANK(i) (GENERATION(LATEST(i)) * 100 + (SYNCED(i) - 1) * 20 + POSITION(i))
@@ -154,6 +159,7 @@ inline take_writes() {
 inline end_term(i) {
   term[i].role = REPLICA;
   term[i].voters = 0;
+  term[i].all_voters = 0;
   term[i].heard = 0;
   term[i].has_stand_ins = 0;
   term[i].best_rank = 0;
@@ -189,6 +195,7 @@ inline take_lease(epoch) {
   holder = (CHANGES_VOTERS && epoch >= granted -> n : NOBODY);
   granted = (CHANGES_VOTERS && !NOTE_GOES_BACK -> MAX(granted, epoch) : 0);
   term[n].voters = note;
+  term[n].all_voters = all_voters;
   term[n].role = (BACKUP -> UNREAD : SURVEYING);
   term[n].heard = BIT(ID(n));
   term[n].best_at = n;
@@ -227,8 +234,9 @@ inline promise(m) {
   fi
 }
 
-/* Rule 2. With a sealed backup no peer is needed, but those that answer may have later writes. */
-#define HAS_ENOUGH (BACKUP || COUNT(term[n].heard) >= 2 || IS_FORCED || BUG_SKIPS_MAJORITY)
+/* Rule 2. A sealed backup is enough, with one of any voters that confirm in its place. */
+#define HAS_ONE_OF_ALL (term[n].all_voters == 0 || term[n].all_voters & term[n].heard || BUG_SKIPS_VOTER)
+#define HAS_ENOUGH ((BACKUP -> HAS_ONE_OF_ALL : COUNT(term[n].heard) >= 2) || IS_FORCED || BUG_SKIPS_MAJORITY)
 /* With etcd and Consul, whose content can go back, the candidate writes to the lease once it has the promises. */
 #define CONFIRMS_LEASE (!NOTE_GOES_BACK || holder == n || BUG_TRUSTS_OLD_LEASE)
 #define CAN_FETCH (term[n].role == SURVEYING && HAS_PROMISED(term[n].best_at) && \
@@ -245,10 +253,10 @@ inline win() {
   disk[n].log = (!BACKUP || IS_AHEAD_OF(term[n].began_with) -> disk[n].log : term[n].began_with);
   disk[n].synced = (NEEDS_SYNCED -> disk[n].seen : 1);
   term[n].role = WON;
-  term[n].heard = (BACKUP -> 0 : BIT(ID(n)));
+  term[n].heard = (COUNTS_REPLICAS -> BIT(ID(n)) : 0);
   term[n].best_rank = 0;
   term[n].best_at = 0;
-  term[n].began_with = (BACKUP -> 0 : disk[n].log);
+  term[n].began_with = (COUNTS_REPLICAS -> disk[n].log : 0);
   note_winner();
   if
   :: BACKUP || IS_FORCED -> take_writes()
@@ -297,6 +305,9 @@ inline upload() {
 
 #define HAS_MAJORITY (COUNT(term[n].heard) >= 2 && !term[n].has_stand_ins)
 
+#define VOUCHED_BY(id) (id == ID(n) -> disk[n].log : \
+                        (term[n].heard & BIT(id) -> term[n].acknowledged[id] | term[n].began_with : 0))
+
 /* A forced primary shows its state at once. That confirms nothing before a majority has it. */
 inline confirm_by_quorum() {
 #if !BACKUP
@@ -318,12 +329,14 @@ inline confirm_by_quorum() {
   fi;
   confirm()
 #else
-  skip
+  to_confirm = (term[n].all_voters -> disk[n].log : 0);
+  for (k : 0 .. 2 * NODES - 1) { to_confirm = to_confirm & (term[n].all_voters & BIT(k) -> VOUCHED_BY(k) : 7) }
+  confirm()
 #endif
 }
 
 inline acknowledge(m) {
-  term[n].acknowledged[ID(m)] = (BACKUP -> 0 : disk[m].log & ~term[n].began_with);
+  term[n].acknowledged[ID(m)] = (COUNTS_REPLICAS -> disk[m].log & ~term[n].began_with : 0);
   confirm_by_quorum()
 }
 
@@ -347,7 +360,7 @@ inline replicate(m) {
 }
 
 #define MAY_SYNC(m) (NEEDS_SYNCED && FEEDS(m) && HAS_ALL(disk[n].log, disk[m].log) && \
-                     HAS_ALL(disk[m].log, (BACKUP -> disk[n].log : term[n].began_with)) && \
+                     HAS_ALL(disk[m].log, (COUNTS_REPLICAS -> term[n].began_with : disk[n].log)) && \
                      !(term[n].heard & BIT(ID(m))))
 
 inline say_synced(m) {
@@ -355,7 +368,7 @@ inline say_synced(m) {
   end_term(m);
   raise_epoch(m, disk[n].seen);
   disk[m].synced = disk[n].seen;
-  term[n].heard = (BACKUP -> 0 : term[n].heard | BIT(ID(m)));
+  term[n].heard = (COUNTS_REPLICAS -> term[n].heard | BIT(ID(m)) : 0);
   acknowledge(m)
 }
 
@@ -372,6 +385,18 @@ inline admit(m) {
   printf("node %d makes the new id of node %d a voter\n", n, m);
   term[n].voters = term[n].voters | BIT(m);
   note = term[n].voters;
+  confirm_by_quorum()
+}
+
+/* The same for STANDBY. The voters become the primary and node m, or the primary alone if that is m. */
+#define PAIR_WITH(m) (m == n -> 0 : BIT(ID(n)) | BIT(ID(m)))
+#define MAY_PAIR(m) (STANDBY && term[n].role == PRIMARY && OWNS_BACKUP && all_voters != PAIR_WITH(m) && \
+                     (backup_log == disk[n].log || m != n && VOUCHED_BY(ID(m)) == disk[n].log || BUG_DROPS_VOTER_EARLY))
+
+inline pair_with(m) {
+  printf("node %d makes itself and node %d the voters\n", n, m);
+  all_voters = PAIR_WITH(m);
+  term[n].all_voters = all_voters;
   confirm_by_quorum()
 }
 
@@ -432,6 +457,7 @@ inline roll_back() {
   :: d_step { FEEDS(m) && disk[m].log != disk[n].log -> replicate(m) } \
   :: d_step { MAY_SYNC(m) -> say_synced(m) } \
   :: d_step { CHANGES_VOTERS && MAY_ADMIT(m) -> admit(m) } \
+  :: d_step { MAY_PAIR(m) -> pair_with(m) } \
   :: d_step { WIPE & BIT(n) && MAY_LOSE_DISK -> clone(m) }
 
 proctype node(byte n; byte left; byte right) {
@@ -450,6 +476,7 @@ end:
   :: d_step { MAY_STAND_IN -> take_stand_ins() }
   :: d_step { LACKS_ROSTER -> printf("the lease has come back empty: "); win() }
   :: d_step { CHANGES_VOTERS && MAY_ADMIT(n) -> admit(n) }
+  :: d_step { MAY_PAIR(n) -> pair_with(n) }
   :: d_step { term[n].role == PRIMARY && writes < WRITES -> write() }
   :: d_step { BACKUP && term[n].role == PRIMARY && OWNS_BACKUP -> upload() }
   /* Candidates then go by their own copies of the roster, which may be old. */
@@ -467,7 +494,8 @@ end:
 init {
   atomic {
     term[0].role = PRIMARY;
-    term[0].heard = (BACKUP -> 0 : BIT(0) | BIT(1) | BIT(2));
+    term[0].heard = (COUNTS_REPLICAS -> BIT(0) | BIT(1) | BIT(2) : 0);
+    term[0].all_voters = all_voters;
     holder = (CHANGES_VOTERS -> 0 : NOBODY);
     run node(0, 1, 2);
     run node(1, 2, 0);

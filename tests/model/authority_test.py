@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 MODEL = Path(__file__).with_name("authority.pml")
-OPTIONS = {"BACKUP", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
+OPTIONS = {"BACKUP", "STANDBY", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
            *re.findall(r"\bBUG_\w+", MODEL.read_text())}
 COMPILER = shutil.which("clang-22") or "cc"  # clang compiles a verifier in less than half of gcc's time
 PROPERTIES = ("ONE_PRIMARY", "NO_LOSS")
@@ -29,6 +29,7 @@ SAFE = {
     "a quorum, a rollback and a move": ("EPOCHS=3 WRITES=1 ROLLBACK=2 MOVES=4", None),
     "the backup": ("EPOCHS=3 WRITES=2 BACKUP", None),
     "the backup, force and a wiped disk": ("EPOCHS=3 WRITES=1 BACKUP FORCE WIPE=3", None),
+    "a standby or the backup": ("EPOCHS=3 WRITES=1 BACKUP STANDBY", None),
 }
 MISTAKES = {
     "mistake: the majority is skipped": ("EPOCHS=2 WRITES=1 BUG_SKIPS_MAJORITY", "NO_LOSS"),
@@ -38,6 +39,9 @@ MISTAKES = {
     "mistake: a node leads without the seal": ("EPOCHS=2 WRITES=1 BACKUP BUG_SKIPS_SEAL", "NO_LOSS"),
     "mistake: an unknown backup counts as empty": ("EPOCHS=2 WRITES=1 BACKUP BUG_UNKNOWN_IS_EMPTY", "NO_LOSS"),
     "mistake: a later epoch outranks the backup": ("EPOCHS=4 WRITES=2 BACKUP BUG_EPOCH_OUTRANKS_BACKUP", "NO_LOSS"),
+    "mistake: no voter is asked beside the backup": ("EPOCHS=2 WRITES=1 BACKUP STANDBY BUG_SKIPS_VOTER", "NO_LOSS"),
+    "mistake: a voter leaves before the backup has all": (
+        "EPOCHS=2 WRITES=1 BACKUP STANDBY BUG_DROPS_VOTER_EARLY", "NO_LOSS"),
     "mistake: an empty node takes an empty lease": ("EPOCHS=2 WRITES=1 WIPE=3 BUG_LEADS_WITHOUT_ROSTER", "NO_LOSS"),
     "mistake: a candidate does not notice an emptied lease": (
         "EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK BUG_TRUSTS_OLD_LEASE", "NO_LOSS"),
@@ -57,6 +61,8 @@ DEEP = {
     "a quorum and a wiped disk": ("EPOCHS=3 WRITES=2 WIPE=3", None),
     "a quorum and a rollback": ("EPOCHS=3 WRITES=2 ROLLBACK=3", None),
     "the backup": ("EPOCHS=4 WRITES=2 BACKUP", None),
+    "a standby or the backup": ("EPOCHS=4 WRITES=2 BACKUP STANDBY", None),
+    "a standby or the backup, and a wiped disk": ("EPOCHS=3 WRITES=1 BACKUP STANDBY WIPE=7", None),
     "a quorum and two moves": ("EPOCHS=3 WRITES=1 MOVES=6", None),
 }
 

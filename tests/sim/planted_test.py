@@ -27,6 +27,7 @@ BUGS = {
     "unsynced-replica-log": WAITS + ".*,.*,.*cut_power . all",
     "no-fetch-at-election": WAITS + ".*,.*,.*depose",
     "skipped-majority": "leave_stale_node_alone",
+    "skipped-voter": "confirm_without_store . empty",
     "ignored-epoch": "lease=raft durability=response.*,.*,.*depose",
     "unsynced-lost-state": "durability=(async|response).*depose_primaries . power",
     "unsynced-upload": "lease=bucket[^,]*nodes=serve[^,]*cut_power",

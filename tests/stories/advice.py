@@ -68,7 +68,7 @@ def start_empty_and_restore(site, node):
 
 def leave_older_copy(site, node):
     """The message offers a forced promotion too, which would give up the writes that the backup has confirmed."""
-    if site.durability == "backup":
+    if site.durability.endswith("backup"):
         site.model.go_on_from(site.model.stored)
         start_empty_and_restore(site, node)
 

@@ -78,11 +78,11 @@ class Deployment:
         if self.documents:
             flags += ["-app-dir" if story.uploads == "shared" else "-files", self.nodes[0].files]
         configure_by_init(self.nodes, *flags, is_cluster=story.lease != "static" or len(self.nodes) > 1,
-                          has_command=story.durability in ("response", "backup"))
+                          has_command=story.durability not in ("async", "quorum"))
         self.lease_from_init = self.nodes[0].config["lease"]
         may_use_raft = story.lease == "raft" or acts & {"change_lease", "form_raft_by_hand"}
         for node in self.nodes:
-            if story.durability in ("async", "backup"):
+            if story.durability not in ("quorum", "response"):
                 node.configure(durability={"level": story.durability})
             if self.groups_commits:
                 node.configure(durability={"at": "group"})
@@ -299,7 +299,7 @@ class Deployment:
 
     def protected_rows(self):
         """What the durability level keeps in the database, despite the files that have been lost."""
-        is_backup = self.durability == "backup"
+        is_backup = self.durability.endswith("backup")
         has_quorum = self.lease not in ("static", "bucket") if is_backup else self.durability != "async"
         if has_quorum and not self.has_lost_majority():
             return self.model.replicated

@@ -1,7 +1,7 @@
 """What the manual promises of each row. It knows rows and disks, and nothing of positions or checksums."""
 
-# With the last two, a write counts as acknowledged when `litefs sync` has confirmed it.
-DURABILITIES = ("async", "quorum", "response", "backup")
+# With the last three, a write counts as acknowledged when `litefs sync` has confirmed it.
+DURABILITIES = ("async", "quorum", "response", "backup", "standby-or-backup")
 
 
 class Violation(AssertionError):

@@ -91,6 +91,8 @@ def parse(text, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
         raise ValueError("lease=bucket needs a store with conditional writes")
     if story.durability == "backup" and story.store == "none":
         raise ValueError("durability=backup needs a store")
+    if story.durability == "standby-or-backup" and story.lease != "bucket":
+        raise ValueError("durability=standby-or-backup needs lease=bucket")
     if story.at == "group" and story.durability != "quorum":
         raise ValueError("at=group needs durability=quorum")
     if story.regions == "on" and not fits_regions(story):
@@ -149,6 +151,8 @@ def draw(seed, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS, with_files=F
     story = Story(lease, durability, store, tuple(dice.choices(kinds, k=dice.choice(NODE_COUNTS[lease]))))
     if lease == "bucket" and len(story.nodes) == 1 and durability != "async":  # a quorum needs two voters
         story = story._replace(durability="backup")
+    elif (lease, durability) == ("bucket", "backup") and random.Random(f"standby {seed}").random() < 0.6:
+        story = story._replace(durability="standby-or-backup")
     story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
     if story.files == "own" and len(story.nodes) > 1 and dice.random() < 0.4:
         story = story._replace(writes="forward")

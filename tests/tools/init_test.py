@@ -180,7 +180,11 @@ class Init(Case):
         self.assertIn("need three", self.init("db1", "db2", "-backup", "s3://b/p", "-everywhere").stderr)
         self.assertEqual(self.init("db1", "db2", "-backup", "s3://b/p", "--", "no-program", "serve").stderr, "")
         self.assertEqual(sorted(os.listdir(self.top)), ["db1", "db2"])
-        self.assertRegex((self.top / "db2/litefs.yml").read_text(), "(?s)type: bucket.*level: backup\n  at: response")
+        text = (config := self.top / "db2/litefs.yml").read_text()
+        self.assertRegex(text, "(?s)type: bucket.*level: standby-or-backup\n  durable: true\n  at: response")
+        config.write_text(text.replace("type: bucket", "type: static"))
+        refused = subprocess.run([LITEFS, "config", "check", config], capture_output=True, text=True)
+        self.assertIn("needs 'lease.type: bucket'", refused.stdout + refused.stderr)
 
     def test_credentials_and_a_key_go_into_a_private_configuration(self):
         words = "a", "b", "c", "-backup", "s3://b/p", "-credentials", "-encrypt"

@@ -126,6 +126,7 @@ class Deliberation {
   Objection check_upload();
   bool backup_has_all_confirmed() const;
   std::string missing_nodes(const Roster& roster) const;
+  std::string missing_voter(const Roster& roster) const;
   std::string missing_beside_store(const Roster& roster) const;
 
   const Evidence& e_;
@@ -513,6 +514,7 @@ Objection Deliberation::check_former_application() {
 
 // Why the nodes that count are too few. Empty: they are enough.
 std::string Deliberation::missing_nodes(const Roster& roster) const {
+  if (std::string missing = missing_voter(roster); !missing.empty()) return missing;
   const bool relies_on_nodes = roster.has_quorum_commits || options_.durability.waits_for_replicas();
   if (is_in_bucket_ && backup_has_all_confirmed() && !relies_on_nodes) return "";
   if (std::string missing = missing_beside_store(roster); !missing.empty()) return missing;
@@ -542,6 +544,26 @@ std::string Deliberation::missing_nodes(const Roster& roster) const {
   if (!lacks_majority && has_newest) return "";
   return std::string(lacks_majority ? "no majority of the voters answers" : "this node may be behind") +
          ", and the newest transactions may be on " + missing + " alone. Start one of them" + kOrForce;
+}
+
+// Each voter has the confirmed commits that the backup lacks, so one is enough. If other disks have taken the places of
+// all, nobody is left who could have more.
+std::string Deliberation::missing_voter(const Roster& roster) const {
+  if (!roster.has_all_voter_commits || PLANTED("skipped-voter")) return "";
+  const std::set<NodeId> counted = rank(roster).counted;
+  std::string missing;
+  for (const Roster::Node& node : roster.nodes) {
+    const LeasePeer& voter = node.peer;
+    if (!roster.is_voter(voter.node)) continue;
+    if (counted.contains(voter.node)) return "";
+    const auto replaces_it = [&](const Witness* witness) {
+      const NodeId id = witness->answer->node;
+      return counted.contains(id) && takes_place_of({.node = id, .url = witness->url}, voter, roster);
+    };
+    if (std::ranges::none_of(heard_, replaces_it)) add_name(missing, voter.hostname + " (" + voter.url + ")");
+  }
+  if (missing.empty()) return "";
+  return "the backup may lack the last confirmed writes, which are on " + missing + ". Start one of them" + kOrForce;
 }
 
 // The nodes that have to make up for a lease's store that has lost its content: etcd's, Consul's, or the bucket.

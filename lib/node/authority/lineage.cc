@@ -68,7 +68,7 @@ std::optional<Roster> with_stand_ins(const Roster& roster, const std::vector<Nod
     std::sort(next.voters.begin(), next.voters.end());
   }
   const auto is_asked = [&](NodeId voter) { return voter == NodeId() || answers(voter); };
-  if (next == roster || (roster.has_quorum_commits && !std::ranges::all_of(next.voters, is_asked))) return std::nullopt;
+  if (next == roster || (roster.relies_on_voters() && !std::ranges::all_of(next.voters, is_asked))) return std::nullopt;
   return next;
 }
 

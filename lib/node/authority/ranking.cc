@@ -15,7 +15,7 @@ using Rank = std::tuple<bool, Epoch, Epoch, TxId>;
 // Epoch 0 is of a state that no primary has had (Divergence::mark_diverged).
 Rank rank_of(const Roster& roster, Epoch synced, const Position& position, Epoch newest_synced) {
   if (PLANTED("ignored-epoch")) return {true, Epoch(), Epoch(), position.txid};
-  const bool synced_counts = roster.has_quorum_commits && position.epoch.value != 0 && !PLANTED("ignored-synced");
+  const bool synced_counts = roster.relies_on_voters() && position.epoch.value != 0 && !PLANTED("ignored-synced");
   const bool is_of_last_generation =
       position.epoch.value != 0 && !is_later_generation(newest_synced, std::max(position.epoch, synced));
   return {is_of_last_generation, std::max(position.epoch, synced_counts ? synced : Epoch()), position.epoch,

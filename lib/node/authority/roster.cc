@@ -35,6 +35,7 @@ const Roster::Latecomer* Roster::latecomer_at(const std::string& url) const {
 std::string Roster::text() const {
   std::string out = "litefs-roster 1\nepoch " + std::to_string(epoch.value) + " " + hex16(primary.value) + "\nquorum " +
                     (has_quorum_commits ? "1" : "0") + "\n";
+  if (has_all_voter_commits) out += "all-voters 1\n";
   if (stays_ms != 0) out += "stays " + std::to_string(stays_ms) + "\n";
   for (NodeId voter : voters) out += "voter " + hex16(voter.value) + "\n";
   for (const Node& node : nodes) {
@@ -63,6 +64,7 @@ Result<Roster> Roster::parse(const std::string& text) {
     if (!(in >> key)) continue;
     if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
     if (key == "quorum") in >> roster.has_quorum_commits;
+    if (key == "all-voters") in >> roster.has_all_voter_commits;
     if (key == "held") in >> roster.holds_application;
     if (key == "stays") in >> roster.stays_ms;
     if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;

@@ -6,11 +6,13 @@
 //   litefs-roster 1, as the first line: the format's version. A text without it is of version 1
 //   epoch   decimal: of the primary that wrote it, then that node's id
 //   quorum  1: commits may have waited for a majority of the voters, and rely on that
+//   all-voters 1: in the backup's place, commits may have waited for each voter. May be missing
 //   stays   decimal: the primary's application may run on past the lease, until so many ms after each other voter
 //           has last said that it knows no later epoch (outage.h); may be missing
 //   voter   16 hex digits: a node's id; 0 stands for a voter that has not been seen yet
 //   node    id, then 1 where it had everything a few seconds ago (else 0), URL ("-": none), host name
 //   stamp   a voter's id, then in decimal the last stamp that it has told of its disk (disk.h). Only with `quorum`
+//           or `all-voters`
 //   late    the URL of a first voter without which the cluster has begun, and which has not joined since; then 1 if it
 //           has come with databases of its own (else 0)
 //           "*" stands for the unknown nodes of a cluster that has begun empty, with etcd or Consul
@@ -78,8 +80,11 @@ struct Roster {
   std::map<NodeId, uint64_t> stamps{};
   Home home{};
   bool holds_application = false;
+  bool has_all_voter_commits = false;
 
   bool operator==(const Roster&) const = default;
+  // Whether voters may have confirmed commits that nothing else has.
+  bool relies_on_voters() const { return has_quorum_commits || has_all_voter_commits; }
   bool is_voter(NodeId node) const { return std::binary_search(voters.begin(), voters.end(), node); }
   // Null: there is none.
   const Node* find(NodeId node) const;

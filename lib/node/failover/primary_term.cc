@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "node/cluster/other_nodes.h"
+#include "node/core/backup_control.h"
 #include "node/failover/lease_client.h"
 #include "repl/session_times.h"
 
@@ -24,11 +25,24 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has
     client.take_note(note);
     access.notify();
   };
-  keeper_ = std::make_unique<RosterKeeper>(
-      RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
-                          [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored,
-                          [this] { return parts_.node.epochs().stamp; }, parts_.options.lease},
-      found, epoch(), has_stand_ins);
+  RosterKeeper::Parts parts{client.backend(),
+                            parts_.followers,
+                            parts_.threads.loop,
+                            client.self(),
+                            parts_.node.cluster(),
+                            [this] { return parts_.positions(); },
+                            [this] { return parts_.gate.wants_quorum(); },
+                            stored,
+                            [this] { return parts_.node.epochs().stamp; },
+                            parts_.options.lease};
+  if (parts_.options.durability.has_standby_level() && parts_.env.backup) {
+    parts.is_backed_up = [backup = parts_.env.backup](const Positions& positions) {
+      return std::ranges::all_of(positions, [&](const auto& one) {
+        return backup->stored_position(one.first).value_or(Position()).txid >= one.second.txid;
+      });
+    };
+  }
+  keeper_ = std::make_unique<RosterKeeper>(std::move(parts), found, epoch(), has_stand_ins);
   looked_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();
 }

@@ -26,7 +26,7 @@ void PrimaryTracker::make_replica(int64_t primary_wait_ms, const std::function<v
   replica.self.region = options.lease.region;
   replica.self.filter = options.filter;
   replica.is_elected = parts_.elects();
-  replica.stamps_disk = parts_.elects() && options.durability.waits_for_replicas();
+  replica.stamps_disk = parts_.elects() && options.durability.relies_on_replicas();
   if (options.durability.groups_commits) replica.pace = ApplyQueue::Pace::kSoon;
   if (options.proxy.standby) replica.pace = ApplyQueue::Pace::kStandby;
   replica.primary_url = has_source ? options.source_url : primary_.url;

@@ -43,10 +43,11 @@ void RosterKeeper::look() {
   next.has_quorum_commits = is_inherited || parts_.wants_quorum();
   next.voters = next_voters(wanted_voters(followers));
   if (next.voters.size() > 1) next.stays_ms = stays_ms_;
+  next.has_all_voter_commits = next.voters.size() > 1 && parts_.is_backed_up;
   next.nodes = next_nodes(next, followers);
   next.latecomers = next_latecomers(followers);
   if (!next.latecomers.empty()) next.first_data = roster_.first_data;
-  if (next.has_quorum_commits) next.stamps = next_stamps(next, followers);
+  if (next.relies_on_voters()) next.stamps = next_stamps(next, followers);
   next.home = next_home(followers);
   next.holds_application = holds_application_;
   if (next == roster_) return;
@@ -127,7 +128,10 @@ Voters RosterKeeper::next_voters(const Voters& wanted) {
     change_->positions = parts_.positions();
   }
   const auto has_all = [this](NodeId node) { return parts_.followers.has_all(node, change_->positions); };
-  return is_majority(wanted, has_all) ? wanted : roster_.voters;
+  const bool leaves_nothing_behind = !roster_.has_all_voter_commits || !parts_.is_backed_up ||
+                                     (wanted.size() > 1 && std::ranges::all_of(wanted, has_all)) ||
+                                     parts_.is_backed_up(change_->positions);
+  return leaves_nothing_behind && is_majority(wanted, has_all) ? wanted : roster_.voters;
 }
 
 std::vector<Roster::Node> RosterKeeper::next_nodes(const Roster& next,
@@ -206,7 +210,10 @@ void RosterKeeper::tell_voters() {
   if (is_known) sets.push_back(roster_.voters);
   if (is_known && change_) sets.push_back(change_->voters);
   if (is_known && is_alone) sets.emplace_back();
-  parts_.followers.set_voters(std::move(sets));
+  Voters all;
+  if (roster_.has_all_voter_commits && roster_.epoch == epoch_ && (!change_ || change_->voters.size() > 1))
+    std::ranges::set_union(roster_.voters, change_ ? change_->voters : roster_.voters, std::back_inserter(all));
+  parts_.followers.set_voters(std::move(sets), std::move(all));
 }
 
 // After an error the same is stored again, at the next look.

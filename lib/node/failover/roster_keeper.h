@@ -7,6 +7,9 @@
 // 2. A majority of the new ones acknowledges all that was there at step 1.
 // 3. The note names the new ones. When that is stored, commits wait for them alone.
 //
+// Where all voters can confirm a commit in the backup's place, each voter must have what the backup lacks. So step 1
+// waits for all of both sets, and step 2 for the backup or for all new voters, of which there must be several.
+//
 // Thread rule: the loop's thread.
 #pragma once
 
@@ -32,6 +35,8 @@ class RosterKeeper {
     std::function<void(const LeaseNote&)> stored;
     std::function<uint64_t()> stamp;  // of this node's disk
     const LeaseOptions& options;
+    // Whether the backup has these. Null: voters never take the backup's place.
+    std::function<bool(const Positions&)> is_backed_up{};
   };
 
   // `found`: what the predecessor has left. If it has stand-ins (node/authority/lineage.h), the note names them only

@@ -49,7 +49,7 @@ void StoreOutage::tick() {
   }
   if (is_store_away() && state.role() == NodeRole::kReplica) try_to_resume();
   refuses_writers_ = is_store_away() && !state.holds_lease();
-  if (parts_.options.durability.has_backup_level()) parts_.gate.set_store_away(is_store_away() && state.holds_lease());
+  if (parts_.options.durability.needs_store()) parts_.gate.set_store_away(is_store_away() && state.holds_lease());
   note_whether_past_lease();
   note_whether_joining();
 }

@@ -139,9 +139,11 @@ void ProblemFinder::find_in_storage(Problems& found) const {
   if (const Status backup = parts_.env.backup && is_primary ? parts_.env.backup->check_uploads() : Status();
       !backup.ok()) {
     const bool is_refused = backup.error().code() == ErrorCode::kDiverged;
-    const bool stops_writes = parts_.options.durability.has_backup_level();
+    const DurabilityOptions& durability = parts_.options.durability;
+    const bool stops_writes =
+        durability.needs_store() || (durability.has_standby_level() && !parts_.followers.has_all_voters());
     // A response may show any commit, so all wait for the one that the backup lacks.
-    const bool stops_all = stops_writes && parts_.options.durability.at_response && parts_.options.proxy.standby;
+    const bool stops_all = stops_writes && durability.at_response && parts_.options.proxy.standby;
     found["store"] = {{.kind = "store",
                        .severity = stops_all ? Severity::kOutage : Severity::kWarning,
                        .what = std::string(stops_all ? "reads and " : "") + (stops_writes ? "writes fail, as " : "") +

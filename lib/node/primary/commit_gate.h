@@ -51,7 +51,7 @@ class CommitGate {
     if (is_store_away_.exchange(is_away) != is_away) calls_.doubts_changed();
   }
   bool is_paused(const std::string& name) const {
-    return is_store_away_ && options_.durability.wanted_of(name).in_backup;
+    return is_store_away_ && options_.durability.wanted_of(name).needs_store();
   }
   // Whether a commit has asked for a quorum since the node's start.
   bool wants_quorum() const { return wants_quorum_; }

@@ -38,12 +38,15 @@ void Followers::left(NodeId replica) {
 }
 
 void Followers::synced(NodeId replica, uint64_t stamp) {
-  MutexLock lock(mutex_);
-  const auto found = replicas_.find(replica);
-  if (found == replicas_.end()) return;
-  found->second.follower.has_said_synced = found->second.filter.takes_all();
-  found->second.follower.stamp = stamp;
-  found->second.update();
+  {
+    MutexLock lock(mutex_);
+    const auto found = replicas_.find(replica);
+    if (found == replicas_.end()) return;
+    found->second.follower.has_said_synced = found->second.filter.takes_all();
+    found->second.follower.stamp = stamp;
+    found->second.update();
+  }
+  end_met_waits();
 }
 
 void Followers::set_disk_trouble(NodeId replica, bool has_trouble) {
@@ -68,8 +71,7 @@ TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId recei
   }
   TxId to_sync;
   const auto is_met = [&](const Waiting& waiting) NO_THREAD_SAFETY_ANALYSIS {
-    if (waiting.need.durability.durable && durable < waiting.need.txid)
-      to_sync = std::max(to_sync, waiting.need.txid);
+    if (waiting.need.durability.durable && durable < waiting.need.txid) to_sync = std::max(to_sync, waiting.need.txid);
     return is_met_locked(waiting.need);
   };
   end_waits({}, is_met, &name);
@@ -129,10 +131,11 @@ bool Followers::has(NodeId node, const Need& need) const {
   return (need.durability.durable ? database->second.durable : database->second.received) >= need.txid;
 }
 
-void Followers::set_voters(std::vector<Voters> sets) {
+void Followers::set_voters(std::vector<Voters> sets, Voters all) {
   {
     MutexLock lock(mutex_);
     voters_ = std::move(sets);
+    all_voters_ = std::move(all);
   }
   end_met_waits();
 }
@@ -144,6 +147,13 @@ bool Followers::is_met(const Need& need) {
 
 bool Followers::is_met_locked(const Need& need) const {
   if (!need.durability.waits()) return true;
+  if (need.durability.level == Durability::Level::kAllVoters) {
+    // Only with this epoch as synced does a voter outrank a node with commits of an epoch in between (ranking.h).
+    const auto vouches = [&](NodeId node) NO_THREAD_SAFETY_ANALYSIS {
+      return node == self_ || (has(node, need) && replicas_.at(node).follower.has_said_synced);
+    };
+    return !all_voters_.empty() && std::ranges::all_of(all_voters_, vouches);
+  }
   uint32_t count = 0;
   for (const auto& [node, replica] : replicas_) count += has(node, need);
   if (count < need.durability.replicas) return false;

@@ -67,7 +67,10 @@ class Followers {
 
   // A quorum is a majority of each of these sets: of two while the voters change. None: there is no quorum now.
   // An empty set has no majority, but a write that also waits for the backup passes over it.
-  void set_voters(std::vector<Voters> sets);
+  // `all`: who must have a write in the backup's place. Empty: nobody can take its place now.
+  void set_voters(std::vector<Voters> sets, Voters all = {});
+  // Whether those are connected, and have caught up.
+  bool has_all_voters() { return is_met({.durability = {.level = Durability::Level::kAllVoters}}); }
   bool is_met(const Need& need);
   // Calls `done` once, perhaps at once. kTimedOut at the first expire() from `until_ms` on; else the error of close().
   void wait(const Need& need, int64_t until_ms, Done done);
@@ -115,6 +118,7 @@ class Followers {
   std::map<std::string, TxId> received_by_departed_ GUARDED_BY(mutex_);
   bool has_had_any_ GUARDED_BY(mutex_) = false;
   std::vector<Voters> voters_ GUARDED_BY(mutex_);
+  Voters all_voters_ GUARDED_BY(mutex_);
   std::multimap<std::string, Waiting> waiting_ GUARDED_BY(mutex_);  // commits and the output gate's rounds, by name
   Status is_open_ GUARDED_BY(mutex_);
 };

@@ -22,7 +22,8 @@ def remove_and_add_member(site, node):
 def change_lease(site, node, lease):
     """All nodes get another lease.type. This one stops first and misses a write; it is the static primary."""
     has_no_quorum = lease == "static" or len(site.nodes) == 1
-    if lease == site.lease or (site.durability in ("quorum", "response") and has_no_quorum):
+    if lease == site.lease or site.durability == "standby-or-backup" or (
+            site.durability in ("quorum", "response") and has_no_quorum):
         return
     fits_bucket = site.store and site.store.has_conditions and node.config["backup"]["restore-if-empty"]
     if lease == "bucket" and not fits_bucket:

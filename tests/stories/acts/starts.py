@@ -8,7 +8,7 @@ from support.node import insert
 
 from .disks import damage, gives_up_files, wipe
 from .processes import kill, kill_all, stop, stop_all
-from .table import act, with_backup, with_confirmation, with_lease, with_peers, without_quorum
+from .table import act, with_backup, with_confirmation, with_lease, with_peers, with_standby_level, without_quorum
 
 
 def check_does_not_lead_without(node, rows):
@@ -84,6 +84,21 @@ def elect_while_store_fails(site, node):
     kill_all(site)
     for is_reached in False, True:
         site.store.reach(is_reached)
+        site.start(node)
+        check_does_not_lead_without(node, rows)
+    site.settle()
+
+
+@act(with_peers, with_standby_level, words=("own", "empty"), weight=8)
+def confirm_without_store(site, node, disk):
+    """The standbys confirm a write while the store is away. All nodes die, and this one is back first."""
+    site.settle()
+    site.store.reach(False)
+    site.write()
+    rows = set(site.model.replicated)
+    kill_all(site)
+    site.store.reach(True)
+    if disk == "own" or wipe(site, node):
         site.start(node)
         check_does_not_lead_without(node, rows)
     site.settle()

@@ -58,7 +58,11 @@ def with_confirmation(story):
 
 
 def without_quorum(story):
-    return story.durability in ("async", "backup")
+    return story.durability not in ("quorum", "response")
+
+
+def with_standby_level(story):
+    return story.durability == "standby-or-backup"
 
 
 def with_forwarding(story):
