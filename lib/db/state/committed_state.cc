@@ -103,10 +103,15 @@ void CommittedState::store(const ControlState& state) {
   if (is_control_unsynced_) return;
   // A start takes a file that is older than the directory's time for the node's own (db/lifecycle/missing_file.h).
   if (was_empty && env.shares_directory.now) static_cast<void>(touch_directory(env.files, paths.meta()).ok());
-  if (PLANTED("unsynced-role")) return;
-  Status synced = sync_control();
-  if (synced.ok()) synced = env.files.sync_directory(paths.meta());
-  if (!synced.ok()) env.log.warning("cannot sync the control file").kv("database", paths.name()).error(synced.error());
+  if (const Status synced = sync_role(); !synced.ok())
+    env.log.warning("cannot sync the control file").kv("database", paths.name()).error(synced.error());
+}
+
+// A replica has not made the file's name durable.
+Status CommittedState::sync_role() {
+  if (PLANTED("unsynced-role")) return {};
+  TRY(sync_control());
+  return env.files.sync_directory(paths.meta());
 }
 
 Status CommittedState::change_evicted(const std::function<void()>& change) {
@@ -203,7 +208,7 @@ void CommittedState::close_files() {
 
 Status CommittedState::open_files() {
   TRY(control_->reopen());  // first: it must doubt lost page sums before they are made anew
-  if (is_control_unsynced_) TRY(sync_control());
+  if (is_control_unsynced_) TRY(sync_role());
   is_control_unsynced_ = false;
   TRY(sums_->reopen());
   return log_->open_files();

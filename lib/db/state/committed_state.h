@@ -135,6 +135,8 @@ class CommittedState {
   Result<std::unique_ptr<LogCursor>> last_entry() REQUIRES(capture_mutex);
 
  private:
+  Status sync_role() REQUIRES(capture_mutex);
+
   std::unique_ptr<Control> control_ GUARDED_BY(capture_mutex);
   bool is_control_unsynced_ GUARDED_BY(capture_mutex) = false;
   std::unique_ptr<PageSums> sums_ GUARDED_BY(capture_mutex);
