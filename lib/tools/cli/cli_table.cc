@@ -14,8 +14,10 @@ std::string counterpart_of(const std::string& name) {
     return "; 'litefs backup list' shows what can be restored, and 'litefs history' the transactions";
   if (name == "register" || name == "start")
     return "; to add a database, list it and restart. A listed directory's new databases are found by themselves";
-  if (name == "unregister" || name == "stop")
-    return "; to leave a database out, take it off the list or put it in serve.exclude, and restart";
+  const std::string leave_out =
+      "; to leave a database out, take it off the list or put it in serve.exclude, and restart";
+  if (name == "unregister") return leave_out;
+  if (name == "stop") return "; SIGTERM stops a node, and 'litefs app stop' its application" + leave_out;
   if (name == "reset")
     return "; 'litefs verify' checks the node's state, and 'litefs resolve' settles a conflict with the backup";
   return "";

@@ -301,7 +301,8 @@ std::string init_service_steps(const InitPlan& plan) {
         user == "root" ? "\nThe unit runs the application as root; -user names another user.\n" : "";
     return warning + "\nStop the application's own service. Each machine needs its program, and the user " + user +
            ".\nThen start the node on each machine:\n  systemctl enable --now --no-block /etc/" + plan.unit_name() +
-           "\n\nOr, without systemd, as that user:\n  litefs serve" + init_config_flag(plan) + "\n";
+           "\n\nOr, without systemd, give that user these files and data.dir, and run as that user:\n  litefs serve" +
+           init_config_flag(plan) + "\n";
   }
   if (!plan.name.empty()) {
     return std::string("\nThen start the node on each machine:\n  litefs ") + (plan.serves ? "serve" : "mount") +
@@ -340,7 +341,8 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   };
   const InitNode& first = plan.nodes[0];
   std::ostringstream text;
-  text << "Wrote " << plan.config_name() << " and " << plan.secret_name() << " in:\n";
+  text << "Wrote " << plan.config_name() << (plan.has_unit() ? ", " + plan.unit_name() : "") << " and "
+       << plan.secret_name() << " in:\n";
   for (const InitNode& node : plan.nodes) text << "  " << node.directory << "\n";
   if (plan.is_local()) {
     text << (plan.layout == InitLayout::kOneNode ? "\nStart the node:\n" : "\nStart each node in its own terminal:\n");

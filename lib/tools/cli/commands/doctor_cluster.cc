@@ -73,7 +73,8 @@ void examine_situation(Examination& exam) {
   }
   for (const TimelineEvent* problem : situation.problems()) {
     const bool is_own = hex16(problem->node.value) == (*exam.status)["node_id"].text();
-    if (is_own && problem->kind != event_kind::kApplication && problem->kind != "proxy") continue;
+    const auto is_among = [&](auto... kinds) { return ((problem->kind == kinds) || ...); };
+    if (is_own && !is_among(event_kind::kApplication, event_kind::kStandby, event_kind::kNodeAway, "proxy")) continue;
     const std::string what = "on " + problem->hostname + ": " + problem->what;
     problem->severity == Severity::kOutage&& situation.is_outage() ? exam.problem(problem->kind, what, problem->remedy)
                                                                    : exam.warning(problem->kind, what, problem->remedy);
