@@ -27,6 +27,8 @@ struct Durability {
   bool waits() const { return level >= Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
   // Whether nothing is confirmed while the store is away.
   bool needs_store() const { return in_backup && !or_standby; }
+  // What takes the backup's place, with `or_standby`. Always synced, as one voter is enough to elect a successor.
+  Durability by_standby() const { return {.level = Level::kAllVoters, .durable = true, .timeout_ms = timeout_ms}; }
   // What is at least this and `other`.
   Durability and_also(const Durability& other) const;
   // Sets level, replicas, durable, timeout or on-timeout. kInvalid says what is allowed.

@@ -84,9 +84,11 @@ Result<std::optional<Epoch>> BucketFollower::follow(Epoch overwrites_before) {
     parts_.wait_applied(*machine_.replica());
     return parts_.join(uploader.cluster, uploader.epoch, uploader.node);
   };
-  Result<std::optional<Epoch>> ahead = bucket_.catch_up(
-      parts_.store,
-      {.overwrites_before = std::min(overwrites_before, uploader.epoch), .shows = true, .before_change = pause});
+  Result<std::optional<Epoch>> ahead =
+      bucket_.catch_up(parts_.store, {.overwrites_before = std::min(overwrites_before, uploader.epoch),
+                                      .shows = true,
+                                      .before_change = pause,
+                                      .before_repair = [this] { return parts_.note_repair(); }});
   if (is_paused) parts_.access.run([this] { machine_.tracker().end_promise(); });
   return ahead;
 }

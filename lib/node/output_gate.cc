@@ -478,11 +478,9 @@ void OutputGate::upload(const std::shared_ptr<Round>& round, const Positions& po
       if (status.ok() ? --step->standby_waits == 0 : !step->has_standby_failed.exchange(true)) way_ended(status.ok());
     };
     const auto& [name, position] = positions[i];
-    const Durability by_voters{.level = Durability::Level::kAllVoters,
-                               .durable = durability_.wanted_of(name).durable,
-                               .timeout_ms = timeout_ms};
     if (const std::shared_ptr<Database> database = parts_.store.find(name)) {
-      parts_.gate.replicate_later(database, position.txid, by_voters, replicated);
+      parts_.gate.replicate_later(database, position.txid, Durability{.timeout_ms = timeout_ms}.by_standby(),
+                                  replicated);
     } else {
       replicated(lost_role());
     }

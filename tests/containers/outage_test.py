@@ -282,6 +282,7 @@ class Standby(OutageCase, ProxyCase):
     def confirming_pair(self):
         """The store is away, and lacks the confirmed row 2."""
         nodes = self.pair_at("standby-or-backup")
+        self.assert_stored(nodes[0], [1])
         self.cut_off(*nodes)
         nodes[0].until_logged(GOES_ON)
         self.assertEqual(ask(nodes[1], "/2", "POST").text, "[1, 2]\n")
@@ -298,12 +299,19 @@ class Standby(OutageCase, ProxyCase):
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
 
     def test_an_emptied_standby_does_not_go_on_from_the_store_alone(self):
+        self.waits_for_the_primary(lambda standby: shutil.rmtree(standby.data))
+
+    def test_nor_does_one_that_has_repaired_its_database_from_the_store(self):
+        self.waits_for_the_primary(lambda standby: [file.unlink() for file in standby.mount.glob("app.db*")])
+
+    def waits_for_the_primary(self, harm):
         active, standby = nodes = self.confirming_pair()
         active.kill()
         standby.kill()
-        shutil.rmtree(standby.data)
+        harm(standby)
         self.reconnect(*nodes)
-        self.until_told(standby.start(wait=False), "the backup may lack the last confirmed writes")
+        standby.start(wait=False)
+        until(lambda: self.assertFalse(standby.logged("INFO primary")) or standby.logged("may lack the last confirmed"))
         active.start(wait=False)
         until(lambda: ask(primary_of(nodes), "/3", "POST").status == 200)
         self.assertEqual(ask(standby, "/").text, "[1, 2, 3]\n")
@@ -319,6 +327,19 @@ class Standby(OutageCase, ProxyCase):
         for node in nodes:
             node.start(wait=False)
         primary_of(nodes).until_rows([1])
+
+    def test_nodes_without_an_application_confirm_forwarded_writes_without_the_store(self):
+        nodes = [self.connected(self.node().use("mount")) for _ in range(2)]
+        for node in nodes:
+            node.configure(lease={**LEASE, "bucket": {**LEASE["bucket"], "ttl": "12s"}, "advertise-url": node.url},
+                           durability={"level": "standby-or-backup"}, **{"replica-writes": "forward"}).start()
+        nodes[0].write("app.db", WAL, CREATE)
+        until(lambda: "all-voters" in (nodes[0].data / "roster").read_text())
+        nodes[1].until_rows([])
+        self.cut_off(*nodes)
+        nodes[0].until_logged(GOES_ON)
+        nodes[1].write("app.db", insert(1))
+        nodes[0].until_rows([1])
 
     def test_a_standby_that_has_the_store_takes_over_from_a_frozen_primary(self):
         active, standby = nodes = self.pair_at("async")

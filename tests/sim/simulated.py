@@ -106,9 +106,10 @@ class SimulatedDeployment(Deployment):
         self.machine_type.may_lose_power = any(step[0] == "cut_power" or step[-1] == "power" for step in story.steps)
         super().__init__(top, story)
         self.dice, self.links = random.Random(seed), Links(self)
-        self.is_durable = story.durability not in ("async", "backup") and self.dice.random() < 0.6
+        self.is_durable = story.durability in ("quorum", "response") and self.dice.random() < 0.6
         for node in self.nodes:
             node.configure(durability={"durable": self.is_durable})
+        self.is_durable = self.is_durable or story.durability == "standby-or-backup"
         print("durability.durable is", self.is_durable)
         if story.timeouts != "short":  # the story's faults are the only delays that its times have to allow for
             control("no-stalls", "-")

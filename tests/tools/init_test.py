@@ -181,7 +181,7 @@ class Init(Case):
         self.assertEqual(self.init("db1", "db2", "-backup", "s3://b/p", "--", "no-program", "serve").stderr, "")
         self.assertEqual(sorted(os.listdir(self.top)), ["db1", "db2"])
         text = (config := self.top / "db2/litefs.yml").read_text()
-        self.assertRegex(text, "(?s)type: bucket.*level: standby-or-backup\n  durable: true\n  at: response")
+        self.assertRegex(text, "(?s)type: bucket.*level: standby-or-backup\n")
         config.write_text(text.replace("type: bucket", "type: static"))
         refused = subprocess.run([LITEFS, "config", "check", config], capture_output=True, text=True)
         self.assertIn("needs 'lease.type: bucket'", refused.stdout + refused.stderr)

@@ -152,6 +152,7 @@ Result<bool> Bucket::catch_up_one(Store& databases, const std::string& name, con
     const Position found = database->info().received;
     if (may_have_old_disk_ && database->exists() && has_state(catalog, name, found))
       tell_outdated(env_.log, options_, name, found);
+    if (found.epoch == Epoch() && found.txid != TxId()) TRY(how.before_repair());
     TRY(catch_up_database(*database, catalog, *fetcher_));
     is_ahead = false;
   }

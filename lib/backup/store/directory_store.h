@@ -1,7 +1,7 @@
 // A store in a directory: an object is the file at its key. Several processes may share the directory.
 //
-// An object is written in the folder `.new`, synced, and renamed while the file `.lock` is locked. A lock that is
-// held for ten seconds is broken, and its holder's write fails. What a crash leaves in `.new` is removed by a put() a
+// An object is written in the folder `.new`, synced, and renamed while the file `.lock` is locked. Who has waited
+// for ten seconds breaks the lock, and other writes then fail. What a crash leaves in `.new` is removed by a put() a
 // day later. The files and folders that the store makes are its user's alone.
 #pragma once
 

@@ -15,9 +15,9 @@
 //
 // With the static lease only the first two rows hold. A machine that is cloned with its memory is not seen.
 //
-// A block device that is put back to a snapshot keeps its id, and only other nodes can tell. So if commits wait for a
-// quorum, DATA/node has a *stamp*. It rises whenever the node catches up with a primary, and every few minutes while it
-// follows or leads. The roster has each voter's last stamp, and a voter with a lower one has no vote (ranking.h).
+// A block device that is put back to a snapshot keeps its id, and only other nodes can tell. So if voters confirm
+// commits, DATA/node has a *stamp*. It rises whenever the node catches up with a primary, and every few minutes while
+// it follows or leads. The roster has each voter's last stamp, and a voter with a lower one has no vote (ranking.h).
 //
 // Thread rule: plain functions.
 #pragma once

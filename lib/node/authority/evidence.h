@@ -21,6 +21,9 @@ enum class Presence { kUnknown, kAbsent, kPresent };
 // Of a database that a node has had, and of which it knows nothing now. Epoch 0 is of no primary.
 inline constexpr Position kUnknownPosition{Epoch{0}, TxId{1}, Checksum{0}};
 
+// The stamp (disk.h) of a node that has lost a database, and has got it back only from the backup.
+inline constexpr uint64_t kForgetfulStamp = 1;
+
 // What a disk holds.
 enum class Holdings {
   kNothing,

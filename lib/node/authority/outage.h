@@ -5,7 +5,7 @@
 //
 // - With asynchronous commits that is enough. A node that it has never seen may lead meanwhile, and then its own
 //   writes become a lost state.
-// - Confirmed commits and an application that runs on the primary alone allow no second primary. For the latter the
+// - Confirmed commits and an application that runs on the primary alone allow no second primary. For those the
 //   roster can announce `stays_ms`: a successor then needs the promise of one of its voters, and waits so long after
 //   it. So the primary is the only one until `stays_ms` after it has asked.
 //

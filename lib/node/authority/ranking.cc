@@ -89,6 +89,7 @@ bool is_covered(const Roster& roster, const SurveyedCopy& lost, const SurveyedCo
 // A node stores its stamp, and a primary its epoch as synced, before the roster has them. So one that says less has
 // gone back in time. Releases up to 0.4.0 say no stamp.
 bool has_gone_back(const Roster& roster, const wire::Welcome& said) {
+  if (said.stamp == kForgetfulStamp) return true;
   const auto known = roster.stamps.find(said.node);
   if (known != roster.stamps.end() && said.stamp != 0 && said.stamp < known->second) return true;
   return said.node == roster.primary && said.synced != Epoch() && said.synced < roster.epoch;

@@ -28,6 +28,8 @@ class BucketControl {
     bool shows = false;  // applications may see each database afterwards
     // Is called before each database that has to change. An error ends the work.
     std::function<Status()> before_change = [] { return Status(); };
+    // Is called before the backup's state replaces one that is lost, which may have had more.
+    std::function<Status()> before_repair = [] { return Status(); };
   };
 
   virtual ~BucketControl() = default;

@@ -9,6 +9,7 @@
 #include "changelog/page_codec.h"
 #include "env/birth_time.h"
 #include "env/process.h"
+#include "node/authority/evidence.h"
 #include "node/core/data_formats.h"
 
 namespace litefs {
@@ -261,6 +262,10 @@ Status NodeFile::raise_synced(Epoch epoch) {
 Status NodeFile::raise_stamp(int64_t wall_ms) {
   return change(
       [&](Identity& identity) { identity.stamp = std::max(identity.stamp + 1, static_cast<uint64_t>(wall_ms)); });
+}
+
+Status NodeFile::drop_stamp() {
+  return change([](Identity& identity) { identity.stamp = std::min(identity.stamp, kForgetfulStamp); });
 }
 
 Status NodeFile::set_restored(Epoch epoch, uint64_t replaced_cluster) {

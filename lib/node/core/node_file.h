@@ -77,6 +77,8 @@ class NodeFile {
   Status raise_synced(Epoch epoch);
   // To that time, or by one if the clock has gone back.
   Status raise_stamp(int64_t wall_ms);
+  // To kForgetfulStamp, if there is a stamp.
+  Status drop_stamp();
 
   // The keys `restored` and `replaces`; 0 for none. The epoch is not told to a primary, so a node that has restored
   // only because nobody answered follows a living cluster as any replica does.

@@ -172,7 +172,8 @@ Status Candidacy::read_backup(bool passes_over_damage) {
     parts_.access.run([&] { is_over = terms_.is_over(); });
     return is_over ? lease_is_gone() : Status();
   };
-  TRY(bucket_->catch_up(parts_.store, {.before_change = goes_on}));
+  TRY(bucket_->catch_up(parts_.store,
+                        {.before_change = goes_on, .before_repair = [this] { return parts_.note_repair(); }}));
   backup_.later_commits = Presence::kAbsent;
   return {};
 }

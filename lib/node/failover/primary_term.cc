@@ -25,24 +25,17 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has
     client.take_note(note);
     access.notify();
   };
-  RosterKeeper::Parts parts{client.backend(),
-                            parts_.followers,
-                            parts_.threads.loop,
-                            client.self(),
-                            parts_.node.cluster(),
-                            [this] { return parts_.positions(); },
-                            [this] { return parts_.gate.wants_quorum(); },
-                            stored,
-                            [this] { return parts_.node.epochs().stamp; },
-                            parts_.options.lease};
-  if (parts_.options.durability.has_standby_level() && parts_.env.backup) {
-    parts.is_backed_up = [backup = parts_.env.backup](const Positions& positions) {
-      return std::ranges::all_of(positions, [&](const auto& one) {
-        return backup->stored_position(one.first).value_or(Position()).txid >= one.second.txid;
-      });
-    };
-  }
-  keeper_ = std::make_unique<RosterKeeper>(std::move(parts), found, epoch(), has_stand_ins);
+  const auto is_backed_up = [backup = parts_.env.backup](const Positions& positions) {
+    return !backup || std::ranges::all_of(positions, [&](const auto& one) {
+      return backup->stored_position(one.first).value_or(Position()).txid >= one.second.txid;
+    });
+  };
+  keeper_ = std::make_unique<RosterKeeper>(
+      RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
+                          [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored,
+                          [this] { return parts_.node.epochs().stamp; }, parts_.options.lease, is_backed_up,
+                          parts_.options.durability.has_standby_level()},
+      found, epoch(), has_stand_ins);
   looked_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();
 }

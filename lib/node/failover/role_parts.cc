@@ -76,6 +76,10 @@ Status RoleParts::join(uint64_t cluster_id, Epoch epoch, NodeId of) const {
   });
 }
 
+Status RoleParts::note_repair() const {
+  return reserve.lend([this] { return node.drop_stamp(); });
+}
+
 void RoleParts::wait_applied(ReplicaRole& replica) const {
   std::vector<std::shared_ptr<Strand>> strands;
   access.run([&] { strands = replica.strands(); });

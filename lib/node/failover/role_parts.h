@@ -87,6 +87,8 @@ struct RoleParts {
   bool may_join(uint64_t cluster_id) const;
   // Makes it so, and stores the epoch as that node's (NodeFile::raise_epoch). Writes to the disk.
   Status join(uint64_t cluster_id, Epoch epoch, NodeId of) const;
+  // For BucketControl::CatchUp::before_repair. The node vouches for no commit until it has caught up with a primary.
+  Status note_repair() const;
   // Waits until the workers have done what has come from the primary. Not for the loop's thread.
   void wait_applied(ReplicaRole& replica) const;
 };

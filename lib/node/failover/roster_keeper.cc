@@ -20,6 +20,7 @@ RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch, bool has_stan
       has_stand_ins_(has_stand_ins),
       home_(home_at_takeover(parts_.options, roster_)) {
   if (roster_.voters.empty()) roster_.voters = {parts_.self.node};
+  if (roster_.has_all_voter_commits && !parts_.wants_all_voter_commits) inherited_ = parts_.positions();
   for (const Roster::Node& node : roster_.nodes) {
     if (node.is_in_sync) had_all_ms_[node.peer.node] = began_ms_;
   }
@@ -29,6 +30,8 @@ RosterKeeper::RosterKeeper(Parts parts, Roster found, Epoch epoch, bool has_stan
 void RosterKeeper::look() {
   const std::vector<Followers::Follower> followers = parts_.followers.members();
   if (!is_closed_) look_who_is_in_sync(followers);
+  // While the store is away, a voter may come back that was about to be dropped.
+  if (storing_ && change_ && storing_->voters == roster_.voters) next_voters(wanted_voters(followers));
   if (storing_) return store();
   const auto has_caught_up = [&](NodeId node) {
     return node == parts_.self.node || std::ranges::any_of(followers, [&](const auto& one) {
@@ -43,7 +46,8 @@ void RosterKeeper::look() {
   next.has_quorum_commits = is_inherited || parts_.wants_quorum();
   next.voters = next_voters(wanted_voters(followers));
   if (next.voters.size() > 1) next.stays_ms = stays_ms_;
-  next.has_all_voter_commits = next.voters.size() > 1 && parts_.is_backed_up;
+  if (parts_.is_backed_up(inherited_)) inherited_.clear();
+  next.has_all_voter_commits = next.voters.size() > 1 && (parts_.wants_all_voter_commits || !inherited_.empty());
   next.nodes = next_nodes(next, followers);
   next.latecomers = next_latecomers(followers);
   if (!next.latecomers.empty()) next.first_data = roster_.first_data;
@@ -128,7 +132,7 @@ Voters RosterKeeper::next_voters(const Voters& wanted) {
     change_->positions = parts_.positions();
   }
   const auto has_all = [this](NodeId node) { return parts_.followers.has_all(node, change_->positions); };
-  const bool leaves_nothing_behind = !roster_.has_all_voter_commits || !parts_.is_backed_up ||
+  const bool leaves_nothing_behind = !roster_.has_all_voter_commits ||
                                      (wanted.size() > 1 && std::ranges::all_of(wanted, has_all)) ||
                                      parts_.is_backed_up(change_->positions);
   return leaves_nothing_behind && is_majority(wanted, has_all) ? wanted : roster_.voters;

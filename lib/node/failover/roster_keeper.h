@@ -35,8 +35,8 @@ class RosterKeeper {
     std::function<void(const LeaseNote&)> stored;
     std::function<uint64_t()> stamp;  // of this node's disk
     const LeaseOptions& options;
-    // Whether the backup has these. Null: voters never take the backup's place.
-    std::function<bool(const Positions&)> is_backed_up{};
+    std::function<bool(const Positions&)> is_backed_up;
+    bool wants_all_voter_commits;
   };
 
   // `found`: what the predecessor has left. If it has stand-ins (node/authority/lineage.h), the note names them only
@@ -92,7 +92,8 @@ class RosterKeeper {
   std::map<std::string, int64_t> late_files_ms_;  // when each has last come
   std::map<NodeId, int64_t> had_all_ms_;
   std::set<NodeId> synced_;
-  Positions marked_;  // at marked_ms_
+  Positions inherited_;  // all that voters may have confirmed, if they do so no longer
+  Positions marked_;     // at marked_ms_
   int64_t marked_ms_ = 0;
   int64_t stays_ms_ = 0;
   Roster::Home home_;  // as of home_ms_, and without the candidates

@@ -69,7 +69,8 @@ bool StoreOutage::has_standby() const {
 }
 
 int64_t StoreOutage::wanted_stay_ms() const {
-  if (!has_standby() || parts_.options.lease.bucket.stops_at_outage) return 0;
+  const bool is_wanted = has_standby() || parts_.options.durability.has_standby_level();
+  if (!is_wanted || parts_.options.lease.bucket.stops_at_outage) return 0;
   return std::max(kStayMinMs, ttl_ms_ / 3);
 }
 

@@ -121,7 +121,9 @@ Status TurnKeeper::confirm(const Position& position) {
   if (durability.holds_commits() || !durability.wants_copies()) return {};
   const Durability& wanted = durability.wanted_of(name_);
   Status confirmed = replicate(position.txid, wanted);
-  if (confirmed.ok() && wanted.in_backup) {
+  const bool asks_standby = confirmed.ok() && wanted.or_standby && parts_.followers.has_all_voters();
+  const bool has_standby = asks_standby && replicate(position.txid, wanted.by_standby()).ok();
+  if (confirmed.ok() && wanted.in_backup && !has_standby) {
     const BackupControl::Wait wait{.timeout_ms = wanted.timeout_ms, .is_cancelled = context_.is_stopping};
     BackupControl* const backup = parts_.env.backup;
     confirmed =

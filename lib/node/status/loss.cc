@@ -20,10 +20,7 @@ std::string loss_without_waiting(const Options& options) {
 
 // What has to fail at once.
 std::string copies_of(const Durability& durability) {
-  if (durability.or_standby) {
-    return std::string("two of the primary, the standby and the backup are lost") +
-           (durability.durable ? "" : ", or both nodes lose power at once");
-  }
+  if (durability.or_standby) return "two of the primary, the standby and the backup are lost";
   if (durability.in_backup) return "the backup is lost, too";
   const std::string nodes = durability.level == Durability::Level::kQuorum
                                 ? "a majority of the voters"
