@@ -28,6 +28,10 @@ constexpr int64_t kFreeMaxMs = 1000;
 // For so long a checkpoint may take to get the lock that is lent to it, and a close waits for the node's start.
 constexpr std::chrono::seconds kLockTakenMax{2};
 constexpr std::chrono::milliseconds kLoanLookEvery{1};
+// For so long the lease waits for a failed writer's next try. With its way back that is less than a usual busy timeout.
+constexpr int64_t kRetryMaxMs = 3000;
+// It does so only in a container that is this new. The old one must not hold up its successor.
+constexpr int64_t kNewContainerMs = 300'000;
 
 void send_answer(const PacketCall& call, const CommitAnswer& answer) {
   call.answer(ByteView(reinterpret_cast<const uint8_t*>(&answer), sizeof answer));
@@ -92,7 +96,7 @@ void CommitServer::stop() {
 
 void CommitServer::run(bool looks_for_unguarded) {
   for (Runtime::TimePoint next_look; !is_stopping_;) {
-    const bool looks = end_halts() || looks_for_unguarded;
+    const bool looks = update_kept_lease() || looks_for_unguarded;
     if (const Call call = server_->next(looks ? static_cast<int>(kUnguardedLookEvery.count()) : -1)) take(call);
     if (!looks_for_unguarded || env_.runtime.now() < next_look) continue;
     look_for_unguarded();
@@ -145,7 +149,8 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
   // During a handoff, a transaction that has its lock may still end.
   if (!commits.has_lease() || (!node_.is_primary() && !(is_frame && database && database->captures())))
     return defers(call, request, name) ? Status() : node_.read_only();
-  const int64_t free_until_ms = std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs);
+  const int64_t free_until_ms =
+      begins && awaits_retry() ? 0 : std::min(commits.lease_end_ms(), env_.clock.boottime_ms() + kFreeMaxMs);
   const auto set_free = [=, this](const Status& outcome) { answer(call, name, outcome, free_until_ms); };
   if (begins) {
     node_.forwarding().wait_for_lock(name, set_free);
@@ -290,19 +295,33 @@ void CommitServer::keep_lease_for(const Call& call) {
   {
     MutexLock lock(mutex_);
     halts_.push_back(call);
-    node_.requests().keep_lease(true);
   }
+  update_kept_lease();
   // A handoff may have begun before.
   send_answer(*call, node_.is_primary() ? CommitAnswer{.is_accepted = 1}
                                         : CommitAnswer{.free_until_ms = CommitAnswer::kAskAgain});
 }
 
-// Answers whether some are left.
-bool CommitServer::end_halts() {
+// At the beginning of a write. SQLite fails one that has read an earlier state, and each later try would fail alike if
+// the lease went back meanwhile. So the lease stays until the next beginning, which has to ask. SQLite itself makes
+// that at once, unless the transaction has read before it writes.
+bool CommitServer::awaits_retry() {
+  const int64_t now_ms = env_.clock.boottime_ms();
+  // Only in the application's own directory does a writer ask although the lock is free.
+  const bool awaits = is_writer_stale_.exchange(false) && now_ms - started_ms_ < kNewContainerMs &&
+                      !node_.options().program.serve.dir.empty();
   MutexLock lock(mutex_);
-  if (std::erase_if(halts_, [](const Call& call) { return call->is_abandoned(); }) != 0)
-    node_.requests().keep_lease(!halts_.empty());
-  return !halts_.empty();
+  retry_until_ms_ = awaits ? now_ms + kRetryMaxMs : 0;
+  return awaits;
+}
+
+// Answers whether the lease is still kept.
+bool CommitServer::update_kept_lease() {
+  MutexLock lock(mutex_);
+  std::erase_if(halts_, [](const Call& call) { return call->is_abandoned(); });
+  const bool keeps = !halts_.empty() || env_.clock.boottime_ms() < retry_until_ms_;
+  if (std::exchange(keeps_lease_, keeps) || keeps) node_.requests().keep_lease(keeps);
+  return keeps;
 }
 
 void CommitServer::forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index) {
@@ -345,11 +364,12 @@ void CommitServer::promote_for(const Call& call, const std::string& name, bool h
   const auto answer_writer = [=, this, read = database ? database->position() : Position()](const Status& promoted) {
     if (!promoted.ok() && !node_.is_stopping()) return answer(call, name, promoted);
     if (database && database->position().checksum != read.checksum) {
+      is_writer_stale_ = true;
       env_.log
           .info(
               "another node has committed while a writer waited for the lease, so a transaction that has read before "
-              "it "
-              "writes gets 'database is locked': begin it IMMEDIATE, or run it by 'litefs run -with-halt-lock-on PATH'")
+              "it writes gets 'database is locked': try it again, begin it IMMEDIATE, or run it by 'litefs run "
+              "-with-halt-lock-on PATH'")
           .kv("database", name);
     }
     send_answer(*call, {.free_until_ms = CommitAnswer::kAskAgain});

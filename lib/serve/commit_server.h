@@ -53,7 +53,8 @@ class CommitServer {
   Status lend_file(const Call& call, const std::string& name);
   void lend_for_checkpoint(const Call& call, const std::string& name);
   void keep_lease_for(const Call& call);
-  bool end_halts();
+  bool awaits_retry();
+  bool update_kept_lease();
   void promote_for(const Call& call, const std::string& name, bool has_read);
   void forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index);
   bool defers(const Call& call, const CommitRequest& request, const std::string& name);
@@ -65,14 +66,18 @@ class CommitServer {
   FrontEnd& front_end_;
   const std::string root_ = databases_dir(node_.options().data_dir);
   const bool is_mounted_ = !node_.options().fuse_dir.empty();
+  const int64_t started_ms_ = env_.clock.boottime_ms();
   std::unique_ptr<PacketServer> server_;
   std::string close_socket_;  // its path, if the server takes only closes
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;  // a leaf
   RepeatLog repeats_ GUARDED_BY(mutex_){env_.log};
   std::set<std::string> unguarded_ GUARDED_BY(mutex_);
-  std::vector<Call> halts_ GUARDED_BY(mutex_);  // the lease stays here while one of them is connected
-  std::unique_ptr<WorkerPool> workers_;         // for what waits for the disk, and must not hold up commits
+  std::vector<Call> halts_ GUARDED_BY(mutex_);     // the lease stays here while one of them is connected
+  int64_t retry_until_ms_ GUARDED_BY(mutex_) = 0;  // and until then
+  bool keeps_lease_ GUARDED_BY(mutex_) = false;
+  std::atomic<bool> is_writer_stale_{false};  // one that has drawn the lease has read an earlier state
+  std::unique_ptr<WorkerPool> workers_;       // for what waits for the disk, and must not hold up commits
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 

@@ -71,15 +71,18 @@ class Overlap(ContainerCase):
         writers.until_more()
         self.assertEqual(writers.stop() | {1}, set(old.rows()))
 
-    def test_the_log_tells_why_such_a_migration_fails_without_it(self):
+    def test_such_a_migration_fails_without_it_and_keeps_the_lease_for_another_try(self):
         old = self.configured(backup={"interval": "1h"}).run()
         self.assertTrue(old.add(1))
         self.succeeds(old, "backup", "sync")
         new = self.waiting()
         self.assertTrue(old.add(2))
+        began = time.monotonic()
         done = new.litefs("run", "--", "sqlite3", "-bail", new.file, "BEGIN", ROWS, "CREATE TABLE a(x)")
         self.assertIn("database is locked", done.stderr)
         new.until_logged("-with-halt-lock-on")
+        self.assertTrue(old.add(3))
+        self.assertGreaterEqual(time.monotonic() - began, 3)
 
     def test_a_file_that_is_renamed_over_the_database_gets_the_lease(self):
         old, built = self.serving(), self.top / "built.db"
