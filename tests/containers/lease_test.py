@@ -261,5 +261,13 @@ class Stores(LeaseCase):
         self.assertEqual(node.end(signal.SIGTERM), 1)
         self.assertTrue(node.logged("has not confirmed that it has the backup after 1000 ms"))
 
+    def test_it_gives_up_early_on_a_silent_store_too(self):
+        node = self.member().configure(backup={"stop-timeout": "24s"}).start()
+        node.write("app.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        self.relay.hold("GET", key="/format")
+        self.assertEqual(node.end(signal.SIGTERM), 1)
+        self.assertTrue(node.logged("has not confirmed that it has the backup after 6000 ms: the store is silent"))
+
 
 main()

@@ -35,9 +35,12 @@ constexpr std::chrono::milliseconds kSyncLookEvery{100};
 // A caller that polls with a short timeout would never see the end of an audit.
 constexpr std::chrono::seconds kAuditWaitMin{2};
 constexpr const char* kSyncCancelled = "the wait for the backup is cancelled";
+constexpr std::string_view kDirectoryScheme = "file://";
 constexpr int kLastUploadsMax = 5;
 // A stop that has nothing to upload waits for the audit of a failing store for one part in this many of its time.
 constexpr int64_t kStopAuditParts = 4;
+// A store has failed if it leaves the requests unanswered for that part, and for at least so long.
+constexpr int64_t kSilentMinMs = 5000;
 // With the lease in the bucket, each deploy begins with a restore.
 constexpr uint64_t kBucketPacksMax = 128;
 // How long a stop waits for snapshots and maintenance, unless the maintenance is overdue. A replica waits as long
@@ -166,19 +169,16 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     };
     const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
     const uint64_t before_bytes = counters_.uploaded_bytes;
-    const Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+    Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
+    // A directory that was moved away is made again by the next pack, and that pack alone restores nothing.
+    if (stored.ok() && !ending_.is_abandoned && is_directory() &&
+        !env_.files.info(setup_.options.url.substr(kDirectoryScheme.size()) + "/format").ok())
+      stored = wait_restorable(positions, wait, until, is_primary);
     const bool is_futile = !stored.ok() && stored.error().code() == ErrorCode::kTimedOut &&
-                           counters_.uploaded_bytes == before_bytes && !trouble_.reason().empty();
+                           counters_.uploaded_bytes == before_bytes && !check_uploads().ok();
     if (is_futile && node_.load()->is_stopping())
       ending_.futile_ms = std::min(wait.timeout_ms, setup_.options.stop_timeout_ms / 2);
-    if (ending_.is_abandoned) return {};  // the lease is not to wait for what cannot be read any more
-    TRY(stored);
-    // A directory that was moved away is made again by the next pack, and that pack alone restores
-    // nothing.
-    constexpr std::string_view kDirectory = "file://";
-    const std::string& url = setup_.options.url;
-    if (!url.starts_with(kDirectory) || env_.files.info(url.substr(kDirectory.size()) + "/format").ok()) return {};
-    return wait_restorable(positions, wait, until, is_primary);
+    return ending_.is_abandoned ? Status() : stored;  // the lease is not to wait for what cannot be read any more
   }
 
   Status audit(const Wait& wait) override {
@@ -243,6 +243,8 @@ class NodeBackup final : public BackupService, private NodeWatcher {
 
  private:
   enum class Audit { kNo, kYes };
+
+  bool is_directory() const { return setup_.options.url.starts_with(kDirectoryScheme); }
 
   Runtime::TimePoint deadline_after(int64_t ms) const {
     constexpr int64_t kAbandonedMaxMs = 500;
@@ -492,9 +494,18 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       progress_.keep_lacking(lacking);
       return lacking.empty();
     };
+    // Looks are counted, and not time, so that a stall of this machine is not taken for the store's.
+    const int64_t silent_looks_max = std::max(audit_max_ms, kSilentMinMs) / kSyncLookEvery.count();
+    int64_t silent_looks = 0;
+    uint64_t requests = 0;
     const auto may_go_on = [&, had_all = has_all(), audit_until = deadline_after(audit_max_ms)]() -> Status {
       if (successor()) return Error(ErrorCode::kCancelled, "another node has taken over");
-      const std::string trouble = had_all && env_.runtime.now() >= audit_until ? trouble_.reason() : "";
+      const uint64_t before = std::exchange(requests, counters_.gets + counters_.lists + counters_.puts);
+      silent_looks = requests == before ? silent_looks + 1 : 0;
+      if (!had_all || env_.runtime.now() < audit_until) return {};
+      // A directory is never silent: its disk is slow, or hangs the stop anyway.
+      const bool is_silent = silent_looks >= silent_looks_max && !is_directory();
+      const std::string trouble = is_silent ? "the store is silent" : trouble_.reason();
       return !trouble.empty() && has_all() ? not_in_time({}, audit_max_ms, trouble) : Status();
     };
     Status stored = wait_restorable(positions, {.timeout_ms = max_ms}, until, may_go_on);
@@ -520,7 +531,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     // What a failover has passed over is no longer the cluster's data.
     if (stored.ok() || stored.error().code() == ErrorCode::kDiverged) return {};
     // A backup's directory may be on the primary's machine alone.
-    const bool is_missing = stored.error().code() == ErrorCode::kNotFound && !setup_.options.url.starts_with("file://");
+    const bool is_missing = stored.error().code() == ErrorCode::kNotFound && !is_directory();
     if (stored.error().code() == ErrorCode::kUnavailable || is_missing)
       return stored.error().with_context("this replica has no primary, so keep its disk");
     env_.log.warning("this replica has no primary, and cannot tell whether the backup has its commits")
