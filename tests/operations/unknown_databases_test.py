@@ -1,5 +1,6 @@
 """A database that a node cannot read is unknown, never absent: for who is in sync, who votes and who is the primary."""
 
+import contextlib
 import shutil
 
 from support.case import Case, main
@@ -20,6 +21,17 @@ class UnknownDatabases(Case):
         holder = open(node.data / "db/app.db", "r+b")
         self.addCleanup(holder.close)
         return holder
+
+    def test_a_database_that_only_needs_a_restart_is_not_advised_to_be_deleted(self):
+        node = self.node().start()
+        node.write("app.db", *CREATE)
+        until(lambda: node.position("app.db"))
+        self.plain_file(*CREATE).replace(node.data / "db/app.db")
+        with contextlib.suppress(OSError):
+            open(node.mount / "app.db", "rb").close()
+        until(lambda: state_of(node, "app.db")["state"] == "stopped")
+        self.assertIn("-> mend the cause, and restart the node", node.litefs("doctor").stdout)
+        node.kill()
 
     def test_a_file_from_before_the_first_start_does_not_prevent_a_failover(self):
         self.assertEqual(rows_after_failover_with_old_file(self.cluster(3, "raft", start=False)), [(2,)])

@@ -248,6 +248,7 @@ const char* database_remedy(DatabaseState state, const std::string& detail, bool
     return "let the node's user write the file, for example by its group and 'chmod 660'";
   }
   if (is_unreplicated) return "mend that, or move the file out of the data directory";
+  if (detail.ends_with("starting the node again recovers it")) return "mend the cause, and restart the node";
   return state == DatabaseState::kFenced
              ? "end the processes that have it open since before the node's start"
              : "put its files back and restart the node, or give it up with 'litefs delete'";
