@@ -192,6 +192,7 @@ Result<int> run_command(CliCall& call) {
   TRY(call.exclude({"promote", "with-halt-lock-on"}));
   if (call.has("stop-timeout") && !call.has("if-primary")) return call.wrong("-stop-timeout is for -if-primary");
   if (call.has("timeout") && !call.has("sync")) return call.wrong("-timeout is for -sync");
+  if (call.has("hold-output") && !call.has("sync")) return call.wrong("-hold-output is for -sync");
   TRY(call.exclude({"sync", "if-primary"}));
   const std::vector<Options> of_stores = choose_among_stores(call);
   if (!of_stores.empty() && (call.has("sync") || call.has("promote") || call.has("if-primary")))

@@ -1,17 +1,20 @@
 #include "tools/cli/commands/cli_sync.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <thread>
 
 #include "base/text.h"
 #include "env/child_process.h"
 #include "env/data_layout.h"
+#include "env/descriptor.h"
 #include "json/json.h"
 #include "tools/cli/commands/cli_backup.h"
 #include "tools/client/calling_job.h"
@@ -28,6 +31,8 @@ constexpr milliseconds kSyncedJobPatience{30'000};
 constexpr milliseconds kAskAgainAfter{100};
 // Of one request. The node allows an hour.
 constexpr milliseconds kOneSyncMax{600'000};
+// So much output shares one sync. It is the largest pipe that Linux gives any user by default.
+constexpr int kHeldBytesMax = 1 << 20;
 
 Result<std::string> post_sync(NodeClient& node, milliseconds timeout, const std::string& job) {
   const std::string target = "/sync?timeout=" + std::to_string(timeout.count()) + "ms" + job;
@@ -64,6 +69,32 @@ int pass_on_signals(const ChildProcess& job, const sigset_t& blocked) {
     if (sigwaitinfo(&blocked, &sent) > 0 && sent.si_signo != SIGCHLD && sent.si_code != SI_KERNEL)
       job.signal(sent.si_signo);
   }
+}
+
+// As fork_and_wait(), and the job's output passes `confirm`. The exit code alone would not do for Git, whose clients
+// take the server's report for success.
+Result<std::optional<int>> fork_and_hold_output(CliCall& call, const std::function<Status()>& confirm) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return errno_error(errno, "make a pipe");
+  const Descriptor output(ends[0]);
+  fcntl(output.get(), F_SETPIPE_SZ, kHeldBytesMax);
+  static_cast<void>(std::signal(SIGCHLD, SIG_DFL));
+  const Result<ChildProcess> forked = ChildProcess::fork("start the command", nullptr);
+  const bool is_job = forked.ok() && forked.value().pid() == 0;
+  if (is_job) {
+    dup2(ends[1], STDOUT_FILENO);
+    ChildProcess::signal_at_parents_end(SIGTERM);
+  }
+  close(ends[1]);
+  if (!forked.ok()) return forked.error();
+  if (is_job) return std::optional<int>();
+  std::string piece(kHeldBytesMax, '\0');
+  for (ssize_t size = 0; (size = read(output.get(), piece.data(), piece.size())) != 0;) {
+    if (size < 0) return errno_error(errno, "read the command's output");
+    TRY(confirm());
+    if (!call.out().write(piece.data(), size).flush()) return errno_error(errno, "write the command's output");
+  }
+  return forked.value().wait(ChildProcess::kForEver);
 }
 
 // Empty if the file does not lie among that node's databases.
@@ -150,11 +181,15 @@ Result<std::optional<int>> fork_synced_job(CliCall& call) {
   const Result<std::string> before = ask_patiently(patience, [&](milliseconds) { return node.fetch("GET", "/sync"); });
   if (!before.ok()) return before.error().with_context("the command is not run, as no node could confirm its commits");
   const std::string since = "&since=" + percent_encode(TRY(parse_answer(before.value()))["mark"].text());
-  const std::optional<int> code = TRY(fork_and_wait());
-  if (code != 0) return code;
-  const Result<std::string> answer =
-      ask_patiently(patience, [&](milliseconds left) { return post_sync(node, left, since); });
-  if (!answer.ok()) return answer.error().with_context("the command has succeeded, but its commits are not confirmed");
+  const auto confirm = [&](const char* failure) {
+    const Result<std::string> answer =
+        ask_patiently(patience, [&](milliseconds left) { return post_sync(node, left, since); });
+    return answer.ok() ? Status() : answer.error().with_context(failure);
+  };
+  const auto confirm_output = [&] { return confirm("the command is ended, as its commits are not confirmed"); };
+  const std::optional<int> code =
+      TRY(call.has("hold-output") ? fork_and_hold_output(call, confirm_output) : fork_and_wait());
+  if (code == 0) TRY(confirm("the command has succeeded, but its commits are not confirmed"));
   return code;
 }
 

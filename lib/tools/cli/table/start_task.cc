@@ -158,6 +158,7 @@ code. Beside 'litefs serve' or 'litefs replicate', COMMAND gets the preloaded li
                     {"-stop-timeout DURATION", "with -if-primary: from SIGTERM until COMMAND is killed (10s)"},
                     {"-sync",
                      "exit with 0 only if COMMAND has, and all that it has committed has reached durability.level"},
+                    {"-hold-output", "with -sync: hold standard output until all earlier writes are safe"},
                     {"-timeout DURATION", "with -sync: how long to wait for the node, and for that level (30s)"},
                     {"-with-halt-lock-on FILE",
                      "on a replica with 'replica-writes: forward': keep all other nodes from writing the database FILE "
@@ -173,6 +174,7 @@ code. Beside 'litefs serve' or 'litefs replicate', COMMAND gets the preloaded li
 
 If -promote fails, COMMAND does not run. Another node can still become the primary while it runs. -if-primary does
 not work with -url. -sync passes signals on, and also fails if the node has set writes aside meanwhile.
+With -hold-output, a signal ends litefs itself, and COMMAND then gets SIGTERM.
 
 If durability.unguarded-writers is refuse, it waits up to a minute for a node that has never started. The exit code
 is 127 if the program does not exist, and 126 if it cannot be run.)",
