@@ -185,7 +185,8 @@ constexpr KeyReference kKeyReferences[] = {
     {"application.health-timeout", kNewKey, "30s", "",
      "How long the application may go without a good answer before it counts as failing."},
     {"application.start-timeout", kNewKey, "5m", "",
-     "How long the application may take for its first good answer. `litefs handoff` and `litefs app` wait as long."},
+     "How long the application may take for its first good answer. Unless it is set, `litefs handoff` allows a "
+     "minute."},
     {"application.compare", kNewKey, "", "its program, the files that its arguments name, and its source files",
      "The files and directories that must be the same on each standby. `none` compares nothing."},
     {"application.freeze-timeout", kNewKey, "30s", "",

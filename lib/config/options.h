@@ -90,6 +90,7 @@ struct ApplicationOptions {
   std::string health_path{};           // with its query; empty: there is no health URL
   int64_t health_timeout_ms = 30'000;  // without a good answer, until the application counts as failed
   int64_t start_timeout_ms = 300'000;  // the same before its first good answer
+  int64_t deploy_timeout_ms = 60'000;  // the same in a handoff that can be taken back. A given start-timeout sets it
   int64_t freeze_timeout_ms = 30'000;  // from the lease's end until a frozen application is killed; 0: it is not frozen
 };
 

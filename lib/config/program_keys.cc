@@ -130,7 +130,11 @@ Status ProgramKeys::set_application_timeout(const std::string& key, const YamlNo
     return {};
   }
   if (ms < kHealthTimeoutMinMs) return reader_.at(value.line, key, "is under 1s");
-  (key == "application.start-timeout" ? application.start_timeout_ms : application.health_timeout_ms) = ms;
+  if (key == "application.start-timeout") {
+    application.start_timeout_ms = application.deploy_timeout_ms = ms;
+  } else {
+    application.health_timeout_ms = ms;
+  }
   return {};
 }
 

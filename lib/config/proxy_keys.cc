@@ -1,6 +1,7 @@
 #include "config/proxy_keys.h"
 
 #include "base/text.h"
+#include "config/primary_alone.h"
 
 namespace litefs {
 
@@ -143,7 +144,7 @@ Status ProxyKeys::finish() {
       (proxy.target.port == proxy.listen.port && is_here(proxy.target.host) && is_here(proxy.listen.host))) {
     return wrong("proxy.target", "is the proxy itself; the application needs a port of its own");
   }
-  if (reader_.line_of("proxy.standby") == 0) proxy.standby = !options_.exec.empty() && options_.exec.back().if_primary;
+  if (reader_.line_of("proxy.standby") == 0) proxy.standby = has_primary_command(options_);
   if (proxy.databases.empty() && !proxy.standby) {
     return as_missing(wrong("proxy.db", "is missing; it names the databases for which reads wait, as app.db or \"*\""));
   }

@@ -2,6 +2,7 @@
 
 #include "base/file_choice.h"
 #include "base/unit_text.h"
+#include "config/primary_alone.h"
 #include "node/failover/role_requests.h"
 #include "node/node.h"
 #include "node/readiness.h"
@@ -280,8 +281,7 @@ Status Api::hand_off(const HttpExchangePtr& exchange) {
 
 Status Api::control_app(const HttpExchangePtr& exchange) {
   const std::string action = exchange->request().query("action").value_or("");
-  if (action != "stop" && action != "start" && action != "restart")
-    return Error(ErrorCode::kInvalid, "action: is not stop, start or restart");
+  if (!is_app_action(action)) return Error(ErrorCode::kInvalid, "action: is not stop, start or restart");
   node_.requests().control_application(action, TRY(begin_told_request(exchange)));
   return {};
 }

@@ -192,6 +192,7 @@ class Whole:
         for node, host in zip(self.nodes, trial.HOSTS):
             written = first.directory / host
             node.config = (written / "litefs.yml").read_text().replace("/etc/litefs.", f"{written}/litefs.")
+            node.config += "application:\n  start-timeout: 1h\n"  # so that a slow machine's handoff is not taken back
         return command
 
     def power_off(self, primary):

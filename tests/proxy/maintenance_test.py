@@ -10,9 +10,11 @@ from pathlib import Path
 from support.case import main
 from support.cluster import make_primary, patient, primary_of, start_all
 from support.node import until
-from support.proxied import ask, later, listens, response_of
+from support.proxied import ask, later, listens, response_of, seen
 from watched import Watched
 
+SETTLE_S = 5  # for so long a handoff watches an application that has answered
+DOUBTFUL_LAG_MS = 3000  # from then on the proxy takes its primary for silent
 # At SIGTERM it waits for its responses.
 STREAMING_APP = """
 const server = require('http').createServer((request, response) => {
@@ -84,12 +86,29 @@ class Commands(Watched):
 
 
 class Handoff(Watched):
+    def until_works(self, node):
+        """As the node itself sees it. Only then does it take the role back."""
+        until(lambda: not (status := node.status())["outage"]
+              and status["nodes"][0]["standby"]["stage"] in ("running", "healthy"))
+
     def assert_taken_back(self, primary, standby, flaw, said):
-        (standby.directory / flaw).touch()
-        failed = primary.litefs("handoff", standby.name)
+        def attempt():
+            """A stall can hide the flaw for as long as the handoff looks. Then it is tried again."""
+            self.until_works(primary)
+            (standby.directory / flaw).touch()
+            began = time.monotonic()
+            done = primary.litefs("handoff", standby.name)
+            (standby.directory / flaw).unlink()
+            if done.returncode != 0:
+                return done
+            self.assertGreaterEqual(time.monotonic() - began, SETTLE_S)
+            make_primary(primary)
+            self.pid(primary)
+            until(standby.is_ready)
+
+        failed = until(attempt)
         self.assertRegex(f"{failed.returncode} {failed.stderr}", f"1 .*{said}.*This node is the primary again\n")
         self.assertEqual(ask(standby, "/1", "POST").node, primary.name)
-        (standby.directory / flaw).unlink()
 
     def assert_hands_off(self, primary, standby):
         self.succeeds(primary, "handoff", standby.name)
@@ -106,6 +125,18 @@ class Handoff(Watched):
         self.assert_taken_back(primary, standby, "down", "GET / gives status 500")
         self.assert_hands_off(primary, standby)
 
+    def test_it_is_taken_back_if_only_the_new_version_refuses_a_page(self):
+        """The successor's own health check takes that for a refusal of its Host."""
+        primary, standby = self.standbys(2, lease="static", health={"health-url": "/health", "health-timeout": "3s"})
+        self.assert_taken_back(primary, standby, "picky", "GET /health gives status 400")
+
+    def test_it_is_taken_back_if_the_start_takes_too_long(self):
+        primary, standby = self.standbys(2, lease="static", **{"start-timeout": "1s"})
+        (standby.directory / "slow").touch()
+        self.until_works(primary)
+        self.assertRegex(primary.litefs("handoff").stderr,
+                         "after 1.0 s; to allow a longer start, set application.start-timeout.*is the primary again")
+
     def test_a_front_page_that_fails_on_both_nodes_is_no_reason(self):
         primary, standby = self.standbys(2, lease="static")
         for node in primary, standby:
@@ -114,7 +145,7 @@ class Handoff(Watched):
         self.assertTrue(listens(standby.app_port))
 
     def test_a_promotion_ends_the_wait_for_an_application_that_hangs(self):
-        primary, standby = self.standbys(2, lease="static", health={"start-timeout": "1h"})
+        primary, standby = self.standbys(2, lease="static", health={"health-timeout": "1h"})
         (standby.directory / "down").touch()
         handoff = later(primary.litefs, "handoff")
         standby.until_logged("it was asked")
@@ -140,16 +171,18 @@ class Requests(Watched):
         self.assertEqual((primary.logged("it crashes"), standby.logged("it crashes")), (1, 0))
 
     def test_a_write_to_a_silent_primary_fails_when_its_successor_leads(self):
-        primary, *others = nodes = self.proxied(3, lease="raft", start=False)  # the proxy's timeouts are an hour
-        start_all(patient(nodes, "6s"))
-        make_primary(primary)
-        until(lambda: ask(others[0], "/cached", "POST").node == primary.name)
-        self.succeeds(others[0], "wait", "-max-lag", "2s", "-timeout", "1h")
-        request = later(ask, others[0], "/hang", "POST")
-        until(lambda: "/hang" in ask(primary, "/counts").text)
-        primary.freeze()
+        asked, *others = self.proxied(3, lease="raft", start=False)  # the proxy's timeouts are an hour
+        start_all(patient([asked.configure(lease={"candidate": False}), *others], "6s"))
+        until(lambda: asked.status()["lag_ms"] is not None)
+        request = later(ask, asked, "/hang", "POST")
+        silent, = until(lambda: [node for node in others if seen(node, "/hang")])
+        successor, = set(others) - {silent}
+        for node in successor, silent:  # so nobody is elected before the silence is noticed
+            node.freeze()
+        until(lambda: asked.status()["lag_ms"] > DOUBTFUL_LAG_MS + 1000)
+        successor.process.send_signal(signal.SIGCONT)
         self.assertEqual(request.result().status, 502)
-        primary.process.send_signal(signal.SIGCONT)
+        silent.process.send_signal(signal.SIGCONT)
 
     def test_a_request_for_a_dead_primary_does_not_hold_up_a_stop(self):
         primary, replica = self.proxied(2)

@@ -23,7 +23,7 @@ class Watched(ProxyCase):
             (python := node.directory / "python").symlink_to(sys.executable)
             words = [python, APPS / "watched_app.py", node.app_port, node.mount, node.directory]
             own = {"cmd": shlex.join(map(str, words)), "if-primary": True, "restart": "always", "restart-delay": "10ms"}
-            node.configure(exec=[own], application={"freeze-timeout": "1h", **application})
+            node.configure(exec=[own], application={"freeze-timeout": "1h", "start-timeout": "1h", **application})
             if health:
                 node.configure(application={"health-url": f"http://127.0.0.1:{node.app_port}/health", **health})
             if lease == "raft":

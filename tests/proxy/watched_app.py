@@ -8,8 +8,8 @@
   GET /health      fails if CONTROL/down exists, and after the node's first request if CONTROL/sick does. It hangs if
                    CONTROL/hung exists, which a start removes
 
-It does not start if CONTROL/broken exists, and ends just after a GET if CONTROL/doomed does. With CONTROL/picky it
-refuses a GET whose Host is not shop.test.
+Its start fails if CONTROL/broken exists, and takes an hour if CONTROL/slow does. It ends just after a GET if
+CONTROL/doomed exists. With CONTROL/picky it refuses a GET whose Host is not shop.test.
 """
 
 import contextlib
@@ -77,6 +77,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 if (control / "broken").exists():
     sys.exit("a library is missing")
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+if (control / "slow").exists():
+    time.sleep(3600)
 (control / "hung").unlink(missing_ok=True)
 os.write(1, b"it starts\n")
 http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler).serve_forever()

@@ -15,6 +15,11 @@ std::string HostPort::text() const {
   return (brackets ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 
+HostPort reachable_here(HostPort listen) {
+  if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "localhost";
+  return listen;
+}
+
 Result<HostPort> parse_address(const std::string& text) {
   auto invalid = [&text](const char* why) { return Error(ErrorCode::kInvalid, "address '" + text + "': " + why); };
   size_t colon = text.rfind(':');

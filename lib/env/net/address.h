@@ -25,6 +25,9 @@ struct HostPort {
   std::string text() const;
 };
 
+// Where a program of this machine reaches what listens at `listen`.
+HostPort reachable_here(HostPort listen);
+
 // "host:port", ":port", "[IPv6]:port". kInvalid says what is wrong with it.
 Result<HostPort> parse_address(const std::string& text);
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/unit_text.h"
+
 namespace litefs {
 namespace {
 
@@ -17,19 +19,15 @@ constexpr int kInternalError = 500;
 
 Error not_started(const std::string& why) { return {ErrorCode::kUnavailable, why}; }
 
-// 502 to 504 are also what the proxy says, and what an application says while it migrates.
-bool is_sign_of_life(int status) { return status != 0 && status != kInternalError && (status < 502 || status > 504); }
+std::string probed_path(const ApplicationOptions& options) {
+  return options.has_health_host ? "/" : options.health_path;
+}
 
 std::string telling_line(const std::vector<std::string>& output) {
   if (output.empty()) return "";
   const auto names_error = [](const std::string& line) { return line.find("Error:") != std::string::npos; };
   const auto found = std::find_if(output.rbegin(), output.rend(), names_error);
   return ", after the line '" + (found != output.rend() ? *found : output.back()) + "'";
-}
-
-HostPort own_proxy(HostPort listen) {
-  if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "127.0.0.1";
-  return listen;
 }
 
 }  // namespace
@@ -48,32 +46,31 @@ ApplicationCheck::~ApplicationCheck() {
   parts_.access.run([this] { probe_.reset(); });
 }
 
-bool ApplicationCheck::is_configured() const {
+// Answers the last status. Both versions are asked in this way, so that their answers can be compared.
+int ApplicationCheck::poll_proxy() {
   const Options& options = parts_.options;
-  return options.proxy.standby || (!options.exec.empty() && options.exec.back().if_primary);
-}
-
-void ApplicationCheck::begin_probe(const HostPort& address) {
-  const HealthProbe::Target target{address, "/", parts_.options.application.health_timeout_ms,
-                                   parts_.env.proxied_writes};
-  probe_ = std::make_unique<HealthProbe>(parts_.threads.loop, target);
-  probe_->use_visitors_host();
+  if (!probe_) {
+    const HealthProbe::Target target{reachable_here(options.proxy.listen), probed_path(options.application),
+                                     options.application.health_timeout_ms, parts_.env.proxied_writes};
+    probe_ = std::make_unique<HealthProbe>(parts_.threads.loop, target);
+    probe_->use_visitors_host();
+  }
+  probe_->poll();
+  return probe_->status();
 }
 
 bool ApplicationCheck::works_here() {
-  const ProxyOptions& proxy = parts_.options.proxy;
+  const Options& options = parts_.options;
   std::optional<GuardStage> stage;
   parts_.access.run([&] {
     if (!machine_.settings().situation().is_outage()) stage = machine_.guard_stage();
   });
-  if (stage != GuardStage::kRunning || !proxy.standby) return stage >= GuardStage::kRunning;
-  parts_.access.wait(kUsualStatusMaxMs, [&] {
-    if (!probe_) begin_probe(proxy.target);
-    probe_->poll();
-    fails_usually_ = probe_->status() == kInternalError;
-    return probe_->status() != 0;
+  if (stage < GuardStage::kRunning) return false;
+  if (!options.proxy.standby || (stage == GuardStage::kHealthy && options.application.has_health_host)) return true;
+  parts_.access.wait(kUsualStatusMaxMs, [this] { return (usual_status_ = poll_proxy()) != 0; });
+  parts_.access.run([this] {
+    if (probe_) probe_->cancel();  // it keeps its Host
   });
-  parts_.access.run([this] { probe_.reset(); });
   return true;
 }
 
@@ -82,7 +79,8 @@ Status ApplicationCheck::wait_here() {
   return wait(0);
 }
 
-Status ApplicationCheck::wait_for_successor() {
+Status ApplicationCheck::wait_for_successor(bool can_go_back) {
+  can_go_back_ = can_go_back;
   parts_.access.run([this] { node_ = machine_.tracker().primary(); });
   return wait(kSettleMs);
 }
@@ -106,7 +104,12 @@ Status ApplicationCheck::wait(int64_t settle_ms) {
     return verdict.has_value();
   });
   if (!verdict && times_.answered_ms) return {};
-  return verdict.value_or(not_started(lack_ + " after application.start-timeout"));
+  return verdict.value_or(too_late(parts_.options.application.start_timeout_ms));
+}
+
+Error ApplicationCheck::too_late(int64_t limit_ms) const {
+  return not_started(lack_ + " after " + duration_text(limit_ms) +
+                     "; to allow a longer start, set application.start-timeout on all nodes");
 }
 
 bool ApplicationCheck::has_lasted(bool holds, std::optional<int64_t>& since_ms, int64_t time_ms) const {
@@ -142,29 +145,33 @@ std::optional<Status> ApplicationCheck::look_at_stage(const NodeSummary* told) {
   const Options& options = parts_.options;
   const std::optional<GuardStage> stage = told && told->standby ? std::optional(told->standby->stage) : std::nullopt;
   times_.was_heard = times_.was_heard || told;
+  // The commands before the last one do not count, as a migration is not to be cut short.
+  const int64_t limit_ms = options.application.deploy_timeout_ms;
+  if (has_lasted(can_go_back_ && stage >= GuardStage::kStarting, times_.started_ms, limit_ms))
+    return too_late(limit_ms);
   lack_ = stage == GuardStage::kStarting ? "it has not passed application.health-url" : "it has not started";
-  if (stage == GuardStage::kHealthy) return Status();
-  if (has_lasted(stage == GuardStage::kAbsent, times_.unguarded_ms, kUnheardMaxMs))
-    return not_started("its guard does not run");
-  const bool may_run =
-      told ? !stage || stage == GuardStage::kRunning : has_lasted(!times_.was_heard, times_.unheard_ms, kUnheardMaxMs);
   // Such a proxy would not pass the request to another node.
   const bool keeps_request =
       node_.node != parts_.node.node() && (options.proxy.fly_replay || options.lease.promotes_on_write);
+  if (stage == GuardStage::kHealthy && (keeps_request || !has_passed_here())) return Status();
+  if (has_lasted(stage == GuardStage::kAbsent, times_.unguarded_ms, kUnheardMaxMs))
+    return not_started("its guard does not run");
+  const bool may_run =
+      told ? !stage || stage >= GuardStage::kRunning : has_lasted(!times_.was_heard, times_.unheard_ms, kUnheardMaxMs);
   if (options.proxy.standby && !keeps_request) return may_run ? look_at_proxy() : std::nullopt;
   return has_lasted(may_run, times_.running_ms, kRunsForMs) ? std::optional(Status()) : std::nullopt;
 }
 
 std::optional<Status> ApplicationCheck::look_at_proxy() {
-  const Options& options = parts_.options;
-  const int64_t timeout_ms = options.application.health_timeout_ms;
-  if (!probe_) begin_probe(own_proxy(options.proxy.listen));
-  probe_->poll();
-  const int status = probe_->status();
-  if (is_sign_of_life(status) || (status == kInternalError && fails_usually_)) return Status();
-  lack_ = status == 0 ? "it has not answered GET /" : "GET / gives status " + std::to_string(status);
-  if (!has_lasted(status == kInternalError, times_.failing_ms, timeout_ms)) return std::nullopt;
-  return not_started(lack_ + "; if that is as it should be, set application.health-url");
+  const ApplicationOptions& options = parts_.options.application;
+  const int status = poll_proxy();
+  // 502 to 504 are also what the proxy says, and what an application says while it migrates.
+  const bool has_answered = status != 0 && (status < 502 || status > 504);
+  const bool fails = has_passed_here() ? status >= 400 : status == kInternalError && usual_status_ != kInternalError;
+  if (has_answered && !fails) return Status();
+  lack_ = "GET " + probed_path(options) + (status == 0 ? " has no answer" : " gives status " + std::to_string(status));
+  if (!has_lasted(has_answered, times_.failing_ms, options.health_timeout_ms)) return std::nullopt;
+  return not_started(lack_ + "; if that is as it should be, name another page in application.health-url");
 }
 
 }  // namespace litefs

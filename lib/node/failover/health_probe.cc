@@ -50,6 +50,8 @@ void HealthProbe::use_visitors_host() {
 
 void HealthProbe::cancel() {
   requests_.clear();
+  sent_ms_ = 0;
+  status_ = 0;
   has_passed_ = false;
 }
 

@@ -34,7 +34,7 @@ class HealthProbe {
   bool poll();
   // Takes the Host of the last visitor, if there has been one.
   void use_visitors_host();
-  // Gives up the requests that are under way.
+  // Gives up the requests that are under way, and forgets the last answer.
   void cancel();
   // What became of the last request, for people.
   const std::string& outcome() const { return outcome_; }

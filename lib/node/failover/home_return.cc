@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "config/primary_alone.h"
 #include "node/authority/home.h"
 #include "node/failover/roster_keeper.h"
 
@@ -62,8 +63,7 @@ bool HomeReturn::keeps_up(const ReplicaRole& replica) const {
 // The writes of all regions would go to this node's application, which may be starting or in a crash loop.
 bool HomeReturn::takes_requests() {
   const Options& options = parts_.options;
-  const bool runs_on_replicas = !options.proxy.standby && (options.exec.empty() || !options.exec.back().if_primary);
-  if (!options.proxy.is_wanted() || !runs_on_replicas) return true;
+  if (!options.proxy.is_wanted() || runs_on_primary_alone(options)) return true;
   if (looked_ms_ - probed_ms_ >= kHomeProbeEveryMs) {
     probed_ms_ = looked_ms_;
     const auto connected = [this](const Result<std::unique_ptr<Stream>>& stream) {

@@ -1,6 +1,7 @@
 #include "node/failover/role_requests.h"
 
 #include "base/error_cause.h"
+#include "config/primary_alone.h"
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/other_nodes.h"
@@ -342,9 +343,10 @@ Error RoleRequests::not_primary(const std::string& advice) {
 
 Result<std::string> RoleRequests::pass_lease(const std::string& name) {
   if (machine_.role() != NodeRole::kPrimary) return not_primary(kWhereToHandOff);
-  ApplicationCheck check(parts_, machine_, interruption());
-  const bool is_held = machine_.application().is_held, is_checked = check.is_configured() && !is_held;
-  const bool has_worked = is_checked && check.works_here();
+  const bool is_held = machine_.application().is_held;
+  std::optional<ApplicationCheck> check;
+  if (runs_on_primary_alone(parts_.options) && !is_held) check.emplace(parts_, machine_, interruption());
+  const bool has_worked = check && check->works_here();
   const Epoch epoch = parts_.node.epoch();
   // Without a name the operator only wants the role off this node, as the hooks before a stop do.
   const auto former = note_choice(name.empty() ? Roster::Home::Choice::kNone : Roster::Home::Choice::kSuccessor);
@@ -352,13 +354,13 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
   if (!passed.ok()) note_choice(former);
   TRY(passed);
   // A slow successor's application must be checked too.
-  const int64_t max_ms = is_checked ? kTakeOverMaxMs : kPassMaxMs;
+  const int64_t max_ms = check ? kTakeOverMaxMs : kPassMaxMs;
   if (!wait(max_ms, [&] { return machine_.tracker().announced() > epoch; })) {
     return Error(ErrorCode::kTimedOut,
                  "this node has handed off, and the successor has not taken over; see 'litefs status'");
   }
-  const Status started = is_checked ? check.wait_for_successor() : Status();
-  const std::string undone = started.ok() ? check.undone_changes() : "";
+  const Status started = check ? check->wait_for_successor(has_worked) : Status();
+  const std::string undone = check && started.ok() ? check->undone_changes() : "";
   if (started.ok()) {
     return "'" + machine_.primary_hostname() + "' is the primary" + (undone.empty() ? "" : "; but " + undone) +
            (is_held ? "; the application stays stopped, so only 'litefs app start' there will show whether it works"
@@ -366,7 +368,7 @@ Result<std::string> RoleRequests::pass_lease(const std::string& name) {
   }
   if (started.error().code() == ErrorCode::kCancelled)
     return started.error().with_context("this node has handed off, and the application has not answered yet");
-  const Error why = started.error().with_context("the application does not work on '" + check.hostname() + "'");
+  const Error why = started.error().with_context("the application does not work on '" + check->hostname() + "'");
   if (started.error().code() == ErrorCode::kReadOnly) return started.error();
   if (!has_worked) return why;
   const Error outcome = take_role_back(why);
@@ -396,8 +398,7 @@ Error RoleRequests::take_role_back(const Error& why) {
 // ---- the application ----
 
 void RoleRequests::control_application(const std::string& action, Done done) {
-  if (action != "stop" && action != "start" && action != "restart")
-    return done(Error(ErrorCode::kInvalid, "the action is not stop, start or restart"));
+  if (!is_app_action(action)) return done(Error(ErrorCode::kInvalid, "the action is not stop, start or restart"));
   if (machine_.role() == NodeRole::kReplica) return done(not_primary(kWhereToControl));
   post_command(waiting_commands_, std::move(done), [this, action] { return carry_out(action); });
 }

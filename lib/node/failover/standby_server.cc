@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/text.h"
+#include "config/primary_alone.h"
 #include "db/state/last_loss.h"
 #include "env/data_layout.h"
 #include "node/core/death_witness.h"
@@ -125,10 +126,7 @@ bool StandbyServer::has_active_guard() const {
   return std::any_of(guards_.begin(), guards_.end(), [](const Guard& guard) { return guard.is_active; });
 }
 
-bool StandbyServer::is_guarded() const {
-  const Options& options = parts_.options;
-  return has_had_guard_ || options.proxy.standby || (!options.exec.empty() && options.exec.back().if_primary);
-}
+bool StandbyServer::is_guarded() const { return has_had_guard_ || runs_on_primary_alone(parts_.options); }
 
 bool StandbyServer::is_serving() const {
   const auto is_busy = [](const Guard& guard) { return guard.is_preparing || guard.stop_until_ms != 0; };

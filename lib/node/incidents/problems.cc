@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/unit_text.h"
+#include "config/primary_alone.h"
 #include "node/core/backup_control.h"
 #include "node/core/database_relay.h"
 #include "node/core/feed_control.h"
@@ -101,6 +102,7 @@ void ProblemFinder::find_missing_replicas(Problems& found) {
   if (roles_.role() != NodeRole::kPrimary) return replicas_.clear();
   const int64_t now_ms = parts_.threads.loop.now_ms();
   const std::vector<Followers::Follower> followers = parts_.followers.all();
+  const size_t others = found.size();
   const auto miss = [&](const LeasePeer& peer, const std::string& remedy) {
     const auto is_it = [&](const Followers::Follower& one) { return one.peer.node == peer.node; };
     if (peer.node == parts_.node.node() || peer.url.empty() || std::ranges::any_of(followers, is_it)) return;
@@ -126,6 +128,14 @@ void ProblemFinder::find_missing_replicas(Problems& found) {
     if (!member.is_voter) continue;
     replicas_.erase(member.peer.hostname);  // so that it is forgotten when an operator removes it
     miss(member.peer, remedy + ". Until then the cluster has one voter less");
+  }
+  // The bucket's lease forgets absent nodes, as containers come and go. Machines from `litefs init` have a cluster.id.
+  const Options& options = parts_.options;
+  const bool has_machines = parts_.env.bucket && options.lease.cluster_id != 0 && options.takes_peers;
+  if (found.size() == others && has_machines && runs_on_primary_alone(options) && parts_.followers.members().empty()) {
+    found["standby"] = {
+        {event_kind::kStandby, Severity::kWarning, "no standby is connected, so nothing can take over", remedy},
+        kFailoverMs};
   }
 }
 
@@ -254,15 +264,6 @@ void ProblemFinder::find_in_standbys(Problems& found, const StandbyStatus& own) 
          .remedy = "change it on the primary; or name it in files.exclude, so that each node has its own"}};
   }
   if (roles_.role() != NodeRole::kPrimary || !(parts_.options.proxy.standby || own.installation)) return;
-  // The bucket's lease forgets absent nodes, as containers come and go. Machines from `litefs init` have a cluster.id.
-  const bool has_machines = parts_.env.bucket && parts_.options.lease.cluster_id != 0 && parts_.options.takes_peers;
-  if (has_machines && parts_.followers.members().empty()) {
-    found["standby"] = {
-        {.kind = event_kind::kStandby,
-         .what = "no standby is connected, so nothing can take over",
-         .remedy = "start litefs on the other machine; if it runs, 'litefs doctor' there checks the network"},
-        kFailoverMs};
-  }
   for (const NodeSummary& node : sources_.links.others()) {
     const std::string flaw = node.standby && !node.is_primary ? node.standby->flaw_beside(own) : "";
     if (flaw.empty()) continue;

@@ -114,11 +114,6 @@ Result<Json> parse_answer(std::string_view text) {
   return Error(ErrorCode::kCorrupt, "the answer is no JSON: is that the port of a node (http.addr)?");
 }
 
-HostPort reachable_here(HostPort listen) {
-  if (listen.host.empty() || listen.host == "0.0.0.0" || listen.host == "::") listen.host = "localhost";
-  return listen;
-}
-
 NodeClient NodeClient::guessed(const std::string& why) {
   NodeClient client("", reachable_here(Options().listen));
   client.why_guessed_ = why;

@@ -17,9 +17,6 @@
 
 namespace litefs {
 
-// Where a program of this machine reaches what listens at `listen`.
-HostPort reachable_here(HostPort listen);
-
 // Reads a node's JSON answer, or one line of it. kCorrupt: it is no JSON.
 Result<Json> parse_answer(std::string_view text);
 

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "config/primary_alone.h"
 #include "node/incidents/incident_watch.h"
 #include "operations/client/blocking_http.h"
 #include "operations/client/node_client.h"
@@ -20,7 +21,7 @@ constexpr std::chrono::seconds kSurveyPauseMax{15};
 }  // namespace
 
 bool InstallationWatch::is_needed(const Options& options) {
-  return options.takes_peers && !options.exec.empty() && options.exec.back().if_primary;
+  return options.takes_peers && has_primary_command(options);
 }
 
 InstallationWatch::InstallationWatch(Node& node, std::string working_directory)

@@ -5,6 +5,7 @@
 #include <ostream>
 
 #include "base/text.h"
+#include "config/primary_alone.h"
 #include "json/json.h"
 #include "node/admin/local_requests.h"
 
@@ -101,8 +102,7 @@ Result<int> handoff_command(CliCall& call) {
 
 Result<int> app_command(CliCall& call) {
   const std::string action = call.words().size() == 1 ? call.words()[0] : "";
-  if (action != "stop" && action != "start" && action != "restart")
-    return call.wrong("app takes stop, start or restart");
+  if (!is_app_action(action)) return call.wrong("app takes stop, start or restart");
   NodeClient node = TRY(call.node());
   node.set_silence_max(HttpPatience::kLong);
   const std::string answer =

@@ -14,7 +14,8 @@ connections stay open. If a transaction does not end within 5 seconds, this node
 is required.
 
 If the application runs on the primary alone, the command waits until it answers on the other node. If it exits there,
-or does not answer within application.start-timeout, this node takes the role back, and the command fails.)",
+or does not answer within a minute, this node takes the role back, and the command fails. For a slower start, set
+application.start-timeout.)",
           .terms = {{"NODE", "its host name, URL or id; without it any candidate that has caught up"},
                     {"-if-primary", "do nothing, and exit with 0, if the node is not the primary"},
                     kConfigFlag,
