@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "config/primary_alone.h"
 #include "node/authority/outage.h"
 
 namespace litefs {
@@ -62,11 +63,7 @@ void StoreOutage::note_whether_joining() {
   if (is_joining_) machine_.lease.backend().hurry();
 }
 
-bool StoreOutage::has_standby() const {
-  const Options& options = parts_.options;
-  const bool is_configured = options.proxy.standby || (!options.exec.empty() && options.exec.back().if_primary);
-  return is_configured || machine_.standby.has_guards();
-}
+bool StoreOutage::has_standby() const { return runs_on_primary_alone(parts_.options) || machine_.standby.has_guards(); }
 
 int64_t StoreOutage::wanted_stay_ms() const {
   const bool is_wanted = has_standby() || parts_.options.durability.has_standby_level();

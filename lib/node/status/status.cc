@@ -341,8 +341,8 @@ std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std
          (status.backup ? backup_text(*status.backup, now_wall_ms) : "") + lease_text(shown_lease(status, situation)) +
          paragraph(problems_text(situation, now_wall_ms)) + paragraph(applications_text(situation, now_wall_ms)) +
          databases_text(status, others) + local_files_text(status) +
-         (status.application.files ? files_text(*status.application.files) : "") +
-         peers_text(status, now_wall_ms) + paragraph(regions_text(situation.places)) + rejected_text(status) +
+         (status.application.files ? files_text(*status.application.files) : "") + peers_text(status, now_wall_ms) +
+         paragraph(regions_text(situation.places)) + rejected_text(status) +
          paragraph(timeline_text(situation, kLastEventsMax, now_wall_ms));
 }
 
