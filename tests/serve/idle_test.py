@@ -64,6 +64,23 @@ class Idle(ServeCase):
         until(lambda: not (replica.mount / NAMES[-2]).exists())
         self.assertEqual((primary.lost(), replica.lost()), ([], []))
 
+    def test_one_that_is_promoted_while_idle_syncs_the_folder_of_its_control_file(self):
+        """Else a power cut can take the file, and the node's commits then pass for those of a replica."""
+        primary, replica = self.cluster(2)
+        primary.sql("app.db", WAL, CREATE, insert(1))
+        replica.until_rows([1])
+        replica.stop()
+        calls = self.top / "calls"
+        replica.prefix = ["strace", "-D", "-f", "--seccomp-bpf", "-o", calls, "--trace=fsync",
+                          f"--trace-path={replica.data}/meta/app.db"]
+        replica.start()
+        before = calls.read_text().count("fsync(")
+        until(lambda: replica.litefs("promote").returncode == 0)
+        replica.sql("app.db", insert(2))
+        primary.until_rows([1, 2])
+        self.assertGreater(calls.read_text().count("fsync("), before)
+        replica.stop()
+
     def test_among_very_many_none_stays_open_for_a_failover_to_promote(self):
         node, template = self.node().start(), self.plain_file(WAL, CREATE)
         names = {f"{number}.db" for number in range(1250)}
