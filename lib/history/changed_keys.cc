@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "history/mistake.h"
-#include "rows/row_text.h"
 
 namespace litefs::rows {
 namespace {
@@ -39,7 +38,7 @@ class TiedKeySets {
       parents_[from] = into;
     }
   }
-  bool are_balanced() const { return std::ranges::count(surplus_, 0) == std::ssize(surplus_); }
+  bool has_gain_and_loss() const { return std::ranges::max(surplus_) > 0 && std::ranges::min(surplus_) < 0; }
 
  private:
   std::vector<size_t> parents_;
@@ -48,39 +47,43 @@ class TiedKeySets {
 
 }  // namespace
 
-Status ChangedKeys::read(RowPairs& versions, int64_t group) {
-  if (table_.key().empty()) return {};
-  const auto for_each_candidate = [&](const auto& take) {
-    return versions.for_each(group, [&](const std::string& key, const Row* before, const Row* after) {
-      const bool stays = before && after &&
-                         (std::equal(before->begin(), before->end() - 1, after->begin()) ||
-                          (table_.has_hidden_rowid() && rowid_of(*before) == rowid_of(*after)));
-      if (!stays) take(key, before, after);
-      return Status();
+Status ChangedKeys::read(const TableLayout& table, const std::function<Status(const TakeVersions&)>& for_each) {
+  if (table.key().empty()) return {};
+  const bool by_rowid = table.has_hidden_rowid();
+  const auto for_each_candidate = [&](const TakeVersions& take) {
+    return for_each([&](const std::string& key, const Row& before, const Row& after) {
+      const bool stays = by_rowid && !before.empty() && !after.empty() && before.back() == after.back();
+      return stays ? Status() : take(key, before, after);
     });
   };
-  uint64_t deleted = 0, inserted = 0, replaced = 0;
-  TRY(for_each_candidate([&](const std::string&, const Row* before, const Row* after) {
-    ++(!after ? deleted : before ? replaced : inserted);
+  size_t deleted = 0, inserted = 0, replaced = 0, difference = 0;
+  TRY(for_each_candidate([&](const std::string&, const Row& before, const Row& after) {
+    ++(after.empty() ? deleted : before.empty() ? inserted : replaced);
+    if (!before.empty() && !after.empty()) difference += mark_of_version(table, before) - mark_of_version(table, after);
+    return Status();
   }));
-  if ((deleted == 0 || inserted == 0) && (replaced == 0 || !table_.has_hidden_rowid())) return {};
+  const bool may_have_swapped = replaced != 0 && (by_rowid || difference == 0);
+  if (int{deleted != 0} + int{inserted != 0} + int{replaced != 0} < 2 && !may_have_swapped) return {};
 
   struct Alike {
     std::vector<size_t> keys;
     size_t old_versions = 0;
   };
   std::unordered_map<size_t, Alike> by_mark;
+  std::vector<std::string> keys;
   TiedKeySets tied;
-  TRY(for_each_candidate([&](const std::string& key, const Row* before, const Row* after) {
-    const size_t number = sets_[key] = tied.add(int{after != nullptr} - int{before != nullptr});
-    for (const Row* version : {before, after}) {
-      if (!version) continue;
-      Alike& alike = by_mark[mark_of_version(table_, *version)];
+  TRY(for_each_candidate([&](const std::string& key, const Row& before, const Row& after) {
+    const size_t number = tied.add(int{before.empty()} - int{after.empty()});
+    keys.push_back(key);
+    for (const Row* version : {&before, &after}) {
+      if (version->empty()) continue;
+      Alike& alike = by_mark[mark_of_version(table, *version)];
       alike.keys.push_back(number);
-      if (version == before) ++alike.old_versions;
+      if (version == &before) ++alike.old_versions;
     }
+    return Status();
   }));
-  std::vector<size_t> unexplained;
+  std::vector<size_t> unexplained, sizes(keys.size());
   for (const auto& [mark, alike] : by_mark) {
     if (alike.keys.size() == 2 && alike.old_versions == 1) {
       tied.tie(alike.keys);
@@ -88,25 +91,34 @@ Status ChangedKeys::read(RowPairs& versions, int64_t group) {
       unexplained.insert(unexplained.end(), alike.keys.begin(), alike.keys.end());
     }
   }
-  if (deleted == inserted && !tied.are_balanced()) tied.tie(unexplained);
-  for (auto& [key, number] : sets_) number = tied.set_of(number);
+  if ((!by_rowid || deleted == inserted) && tied.has_gain_and_loss()) tied.tie(unexplained);
+  for (size_t i = 0; i < keys.size(); ++i) ++sizes[tied.set_of(i)];
+  for (size_t i = 0; i < keys.size(); ++i) {
+    if (sizes[tied.set_of(i)] < 2) continue;
+    const size_t set = present_number(numbers_ + tied.set_of(i));
+    const size_t former = present_number(sets_.emplace(std::move(keys[i]), set).first->second);
+    if (former == set) continue;
+    merged_[former] = set;
+    if (skipped_.contains(former)) skipped_.emplace(set, skipped_.at(former));
+  }
+  numbers_ += keys.size();
   return {};
 }
 
-void ChangedKeys::skip(const Row& version, const std::string& why) {
-  const auto set = sets_.find(key_of_version(table_, version, rowid_of(version)));
-  if (set == sets_.end() || skipped_.contains(set->second)) return;
-  skipped_[set->second] = {set->first, why,
-                           "the mistake may have changed keys, so it is skipped together with " + table_.name() + ":" +
-                               key_text(table_, rowid_of(version), version)};
+size_t ChangedKeys::present_number(size_t set) const {
+  while (merged_.contains(set)) set = merged_.at(set);
+  return set;
 }
 
-std::string ChangedKeys::obstacle(const Row& version) const {
-  if (skipped_.empty()) return "";
-  const auto set = sets_.find(key_of_version(table_, version, rowid_of(version)));
-  const auto skipped = set == sets_.end() ? skipped_.end() : skipped_.find(set->second);
+void ChangedKeys::skip(const std::string& key, const std::string& name) {
+  if (const auto set = sets_.find(key); set != sets_.end()) skipped_.emplace(present_number(set->second), name);
+}
+
+std::string ChangedKeys::obstacle(const std::string& key) const {
+  const auto set = skipped_.empty() ? sets_.end() : sets_.find(key);
+  const auto skipped = set == sets_.end() ? skipped_.end() : skipped_.find(present_number(set->second));
   if (skipped == skipped_.end()) return "";
-  return skipped->second.key == set->first ? skipped->second.why : skipped->second.why_others;
+  return "the mistake may have changed keys, so it is skipped together with " + skipped->second;
 }
 
 }  // namespace litefs::rows

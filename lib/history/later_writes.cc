@@ -1,129 +1,237 @@
 #include "history/later_writes.h"
 
+#include <algorithm>
+
 #include "base/text.h"
-#include "history/mistake.h"
+#include "history/past_walk.h"
+#include "rows/row_text.h"
 
 namespace litefs::rows {
 namespace {
 
-// If a new table takes the name in the same transaction, the decoder sees only changed rows.
-Status check_not_renamed(const Schema& before, const Schema& after, const std::map<std::string, size_t>& tables) {
-  for (const auto& [rowid, object] : before.objects) {
-    const auto now = after.objects.find(rowid);
-    if (!object.is_stored_table() || !tables.contains(object.name) || now == after.objects.end()) continue;
-    if (now->second.is_stored_table() && !before.find("table", now->second.name))
-      return refuse_table(object.name, "it was renamed to " + now->second.name);
+constexpr uint64_t kUndoneExamplesMax = 10;
+// Julian days and Unix times are above it.
+constexpr double kTimeNumberMin = 2e6;
+
+std::optional<double> number_of(const Value& value) {
+  if (value.type == Value::Type::kInteger) return static_cast<double>(value.number);
+  return value.type == Value::Type::kReal ? std::optional(value.as_real()) : std::nullopt;
+}
+
+bool is_time_of_update(const Column& column, const Value& value) {
+  const std::string name = lower_case(column.name);
+  const bool is_date = value.bytes.size() >= 10 && value.bytes[4] == '-' && value.bytes[7] == '-';
+  return (name.find("update") != name.npos || name.find("modif") != name.npos) &&
+         (is_date || number_of(value) > kTimeNumberMin);
+}
+
+// False: they are no numbers, or too large ones.
+bool move_sum(Value& sum, const Value& from, const Value& to) {
+  const std::optional<double> a = number_of(sum), b = number_of(from), c = number_of(to);
+  if (!a || !b || !c) return false;
+  int64_t step = 0;
+  if (sum.type == Value::Type::kInteger && from.type == sum.type && to.type == sum.type)
+    return !__builtin_sub_overflow(to.number, from.number, &step) &&
+           !__builtin_add_overflow(sum.number, step, &sum.number);
+  sum = Value::real(*a + (*c - *b));
+  return true;
+}
+
+// An R*Tree's versions lack the values that a transaction has not changed.
+void fill_in(Row& row, const Row& from) {
+  for (size_t i = 0; i < std::min(row.size(), from.size()); ++i) {
+    if (row[i].type == Value::Type::kOmitted) row[i] = from[i];
   }
-  return {};
 }
 
 }  // namespace
 
-LaterWrites::LaterWrites(const PastRange& range, Mistake& mistake)
-    : mistake_(mistake),
-      mistake_end_(range.until.txid.value_or(TxId())),
-      range_(range),
-      decoder_({.takes = [this](const Schema&, const std::string& table) {
-        return indexes_.contains(table) || parents_.contains(lower_case(table));
-      }}) {
-  for (const Mistake::Table& table : mistake.tables) {
-    if (!table.is_dropped) indexes_[table.layout.name()] = &table - mistake.tables.data();
-    for (const ForeignKey& key : table.layout.foreign_keys()) parents_[key.parent];
+void LaterWrites::begin(TxId txid, bool is_mistake, bool may_renumber) {
+  name_ = "transaction " + short_txid(txid);
+  is_mistake_ = is_mistake;
+  may_renumber_ = may_renumber;
+  activity_.assign(mistake_.upkeep.size(), {});
+  // A mistake's rows go straight into an empty group, if their table has no wrong ones yet.
+  for (auto& [name, table] : mistake_.tables) {
+    if (is_mistake && table.wrong_rows == 0) table.group = ++mistake_.last_group;
   }
-  // The walk begins before the mistake, which may itself have freed the ids of parents.
-  range_.until = {};
-  range_.tables.clear();
-  visitor_.take = [this](const PastTransaction& at, const PageChange& change) {
-    return take(at.position.txid, change);
-  };
 }
 
-Status LaterWrites::read_on(const RestoreProgress& progress) {
-  range_.progress = progress;
-  if (!walk_) walk_ = TRY(resumable_walk(range_, decoder_, visitor_));
-  last_ = TRY(walk_()).last;
+Status LaterWrites::add(Mistake::Table* table, const TableLayout& layout, const std::string& key, const Row& before,
+                        const Row& after) {
+  const Row *const old = before.empty() ? nullptr : &before, *const now = after.empty() ? nullptr : &after;
+  if (table && is_mistake_ && table->wrong_rows == 0) return mistake_.versions.add(table->group, key, old, now);
+  bool matters = table && is_mistake_;
+  for (size_t i = 0; table && old && now && !matters && i < layout.columns().size(); ++i)
+    matters = before[i] != after[i] && keeper_of(*table, i);
+  if (table && !matters) matters = TRY(mistake_.find(*table, key)) != std::pair<Row, Row>();
+  if (!matters) return mistake_.upkeep.empty() ? Status() : note_activity(layout, {before, after, before, after});
+  if (!step_) step_ = TRY(RowPairs::create());
+  stepped_.insert(table->name);
+  return step_->add(table->group, key, old, now);
+}
+
+// Sums can be moved only when it is known what the transaction has done to all their sources.
+Status LaterWrites::finish() {
+  for (auto& entry : mistake_.tables) {
+    Mistake::Table& table = entry.second;
+    if (!is_mistake_ || table.owner != table.name) continue;
+    TRY(table.keys.read(table.layout, [&](const TakeVersions& take) {
+      if (table.wrong_rows == 0) return mistake_.for_each(table, take);
+      if (!step_) return Status();
+      return step_->for_each(table.group, [&](const std::string& key, const Row* before, const Row* after) {
+        return take(key, before ? *before : Row(), after ? *after : Row());
+      });
+    }));
+  }
+  if (stepped_.empty()) return {};
+  for (const bool applies : {false, true}) {
+    if (!applies && (is_mistake_ || mistake_.upkeep.empty())) continue;
+    for (const std::string& name : stepped_) {
+      Mistake::Table& table = mistake_.tables.at(name);
+      TRY(step_->for_each(table.group, [&](const std::string& key, const Row* before, const Row* after) -> Status {
+        Write write = TRY(write_of(table, key, before, after));
+        if (write.before == write.after) return {};
+        return applies ? apply(table, key, std::move(write)) : note_activity(table.layout, write);
+      }));
+    }
+  }
+  stepped_.clear();
+  return step_->clear();
+}
+
+Status LaterWrites::survey(Mistake::Table& table) {
+  table.wrong_rows = 0;
+  return mistake_.for_each(table, [&](const std::string&, const Row& wanted, const Row& live) {
+    ++table.wrong_rows;
+    for (size_t i = 0; i < mistake_.upkeep.size(); ++i) {
+      const Upkeep& one = mistake_.upkeep[i];
+      if (one.kind != Upkeep::Kind::kDerived || one.source != table.name) continue;
+      for (const Row* row : {&wanted, &live}) {
+        if (!row->empty() && one.depends_on(table.layout, wanted, live))
+          derived_.emplace(i, pack_row(one.selection(table.layout, *row)));
+      }
+    }
+    return Status();
+  });
+}
+
+Result<LaterWrites::Write> LaterWrites::write_of(Mistake::Table& table, const std::string& key, const Row* before,
+                                                 const Row* after) {
+  const auto [wanted, live] = TRY(mistake_.find(table, key));
+  Write write{wanted, {}, before ? *before : Row(), after ? *after : Row(), wanted != live};
+  fill_in(write.before, live);
+  fill_in(write.after, live);
+  fill_in(write.wanted, write.before);
+  if (!write.was_wrong) write.wanted = write.before;
+  write.is_by_column = before && after && !write.wanted.empty() && before->back() == after->back() &&
+                       (!may_renumber_ || has_key(table.layout, *before)) &&
+                       !(write.was_wrong && table.keys.is_tied(key));
+  write.moved = write.is_by_column ? write.wanted : write.after;
+  for (size_t i = 0; write.is_by_column && i < table.layout.columns().size(); ++i) {
+    if (write.before[i] == write.after[i]) continue;
+    const Upkeep* const keeper = keeper_of(table, i);
+    if (!keeper || keeper->kind != Upkeep::Kind::kSum) write.moved[i] = write.after[i];
+  }
+  // A row that returns may have another rowid.
+  if (table.are_same(write.wanted, write.moved)) write.moved = write.wanted;
+  return write;
+}
+
+const Upkeep* LaterWrites::keeper_of(const Mistake::Table& table, size_t column) const {
+  const Upkeep* found = nullptr;
+  for (const Upkeep& one : mistake_.upkeep) {
+    if (one.keeps(table.name, table.layout.columns()[column]) && (!found || one.kind != Upkeep::Kind::kSum))
+      found = &one;
+  }
+  return found;
+}
+
+Status LaterWrites::note_activity(const TableLayout& layout, const Write& write) {
+  const std::string name = lower_case(layout.name());
+  const Upkeep* mixed = nullptr;
+  for (size_t i = 0; i < activity_.size(); ++i) {
+    const Upkeep& one = mistake_.upkeep[i];
+    if (one.source != name) continue;
+    Activity& activity = activity_[i];
+    activity.writes = activity.writes || write.wanted != write.moved;
+    if (!one.depends_on(layout, write.wanted, write.moved)) {
+      activity.repairs = activity.repairs || one.depends_on(layout, write.before, write.after);
+      continue;
+    }
+    activity.changes = true;
+    if (write.is_by_column && one.depends_on(layout, write.wanted, write.before)) mixed = &one;
+    for (const Row* row : {&write.before, &write.after}) {
+      if (!row->empty() && one.kind != Upkeep::Kind::kVirtualTable) TRY(note_dependence(i, layout, *row));
+    }
+  }
+  if (mixed) conflict(layout, write.after, "has run triggers on its wrong values", mixed);
   return {};
 }
 
-Status LaterWrites::take(TxId txid, const PageChange& change) {
-  const auto is_later = [&](const TableLayout& table) {
-    return txid > mistake_end_ && indexes_.contains(table.name());
-  };
-  const auto take_table = [&](const TableChange& table) -> Status {
-    if (table.kind != TableChange::Kind::kDropped || !is_later(table.table)) return {};
-    return refuse_table(table.table.name(),
-                        "transaction " + short_txid(txid) + " has dropped, renamed or redefined it");
-  };
-  const auto take_row = [&](const RowChange& row) {
-    note_parent(row, txid);
-    return is_later(row.table) ? note_write(indexes_[row.table.name()], row, txid) : Status();
-  };
-  const auto warn_of_parent = [&](const TableLayout& table) {
-    range_.warn("ids of parent rows may have been used again, as " + table.readable().error().message());
-    return Status();
-  };
-  const std::shared_ptr<const Schema> former = decoder_.schema();
-  TRY(decoder_.decode(change, {.table = take_table, .row = take_row, .unreadable = warn_of_parent}));
-  return decoder_.schema() == former ? Status() : check_not_renamed(*former, *decoder_.schema(), indexes_);
-}
-
-// SQLite gives out only rowids again by itself. A row that returns as it was, as after an undo, is the same parent.
-void LaterWrites::note_parent(const RowChange& change, TxId txid) {
-  const TableLayout& table = change.table;
-  const auto parent = parents_.find(lower_case(table.name()));
-  if (parent == parents_.end() || !table.has_rowid() || table.has_hidden_rowid() || (change.before && change.after))
-    return;
-  parent->second.key_name = lower_case(table.columns()[table.key()[0]].name);
-  const auto freed = parent->second.freed.find(change.rowid);
-  const auto hash_of = [](Row row, size_t columns) {
-    row.resize(columns);
-    return std::hash<std::string>()(pack_row(row));
-  };
-  if (change.before) {
-    parent->second.freed.emplace(change.rowid,
-                                 FreedId{change.before->size(), hash_of(*change.before, change.before->size())});
-  } else if (freed != parent->second.freed.end()) {
-    freed->second.taken_by = hash_of(*change.after, freed->second.columns) == freed->second.row_hash ? TxId() : txid;
+// A trigger has run for this row of its source. It may have read wrong rows, or have missed a deleted target.
+Status LaterWrites::note_dependence(size_t index, const TableLayout& layout, const Row& row) {
+  const Upkeep& one = mistake_.upkeep[index];
+  const std::string selection = pack_row(one.selection(layout, row));
+  const auto source = mistake_.tables.find(one.source), target = mistake_.tables.find(one.target);
+  bool is_unknown =
+      source != mistake_.tables.end() && source->second.wrong_rows != 0 && derived_.erase({index, selection});
+  if (!is_unknown && target != mistake_.tables.end()) {
+    const auto [wanted, live] = TRY(mistake_.find(target->second, selection));
+    is_unknown = live.empty() && !wanted.empty();
   }
+  if (is_unknown) conflict(layout, row, "has run its triggers while other rows were wrong", &one);
+  return {};
 }
 
-Status LaterWrites::note_write(size_t index, const RowChange& change, TxId txid) {
-  const TableLayout& table = mistake_.tables[index].layout;
-  const std::string old_key = change.before ? key_of_version(table, *change.before, change.rowid) : "";
-  const std::string new_key = change.after ? key_of_version(table, *change.after, change.rowid) : "";
-  const auto note = [&](const std::string& key, const Row* before, const Row* after) {
-    // Two updates of one row meet only in a column that both have changed.
-    const bool are_updates = before && after && old_key == new_key;
-    bool meet = !are_updates;
-    for (size_t i = 0; are_updates && i < table.columns().size(); ++i) {
-      meet = meet || (!table.columns()[i].is_generated && (*before)[i] != (*after)[i] &&
-                      (*change.before)[i] != (*change.after)[i]);
+Status LaterWrites::apply(Mistake::Table& table, const std::string& key, Write write) {
+  const Row& version = write.before.empty() ? write.after : write.before;
+  UndoOutcome& found = mistake_.found;
+  const uint64_t conflicts = found.conflict_count;
+  if (!is_mistake_ && write.is_by_column) {
+    apply_columns(table, write);
+  } else if (!is_mistake_) {
+    const char* const what = write.after.empty()    ? " has deleted it since"
+                             : write.before.empty() ? " has used its key again"
+                                                    : " has written it since";
+    if (write.was_wrong && write.moved != write.wanted)
+      mistake_.skip(table, write.wanted, write.before, name_ + what, found);
+    if (write.was_wrong) table.keys.skip(key, table.name_of(version));
+    write.wanted = write.after;
+  }
+  const bool is_wrong = !table.are_same(write.wanted, write.after);
+  if (!is_wrong && !write.was_wrong) return {};
+  if (!is_wrong && !is_mistake_ && conflicts == found.conflict_count && ++found.already_undone <= kUndoneExamplesMax)
+    found.undone_examples.push_back(table.name_of(version));
+  table.wrong_rows += int{is_wrong} - int{write.was_wrong};
+  const Row none;
+  return mistake_.versions.add(table.group, key, is_wrong ? &write.wanted : &none, is_wrong ? &write.after : &none);
+}
+
+void LaterWrites::apply_columns(Mistake::Table& table, Write& write) {
+  for (size_t i = 0; i < table.layout.columns().size(); ++i) {
+    const Column& column = table.layout.columns()[i];
+    const Value &before = write.before[i], &after = write.after[i];
+    Value& wanted = write.wanted[i];
+    if (before == after) continue;
+    const Upkeep* const keeper = keeper_of(table, i);
+    Activity all;
+    for (size_t k = 0; keeper && keeper->kind == Upkeep::Kind::kSum && k < activity_.size(); ++k) {
+      const Activity& one = activity_[k];
+      if (mistake_.upkeep[k].keeps(table.name, column))
+        all = {all.repairs || one.repairs, all.changes || one.changes, all.writes || one.writes};
     }
-    if (meet) written_[{table.name(), key}] = txid;
-    return Status();
-  };
-  if (change.before) TRY(mistake_.versions.find(static_cast<int64_t>(index), old_key, note));
-  return change.after && new_key != old_key ? mistake_.versions.find(static_cast<int64_t>(index), new_key, note)
-                                            : Status();
+    if (all.repairs ? !all.changes : all.writes && wanted != before && move_sum(wanted, before, after)) continue;
+    const bool is_clear =
+        wanted == before || wanted == after || column.is_generated || is_time_of_update(column, after);
+    if (all.repairs || !is_clear) conflict(table.layout, write.after, "has written its column " + column.name, keeper);
+    wanted = after;
+  }
 }
 
-std::string LaterWrites::obstacle(const TableLayout& table, const Row* before, const Row* after) const {
-  const Row& version = before ? *before : *after;
-  if (!written_.empty()) {
-    const auto written = written_.find({table.name(), key_of_version(table, version, rowid_of(version))});
-    if (written != written_.end()) return "transaction " + short_txid(written->second) + " has written it since";
-  }
-  for (const ForeignKey& key : table.foreign_keys()) {
-    const Value& id = version[key.column];
-    if (!before || id.type != Value::Type::kInteger || (after && (*after)[key.column] == id)) continue;
-    const Parent& parent = parents_.at(key.parent);
-    const auto freed = parent.freed.find(id.number);
-    const bool names_id = key.parent_column.empty() || key.parent_column == parent.key_name;
-    if (!names_id || freed == parent.freed.end() || freed->second.taken_by == TxId()) continue;
-    return "its parent " + key.parent + ":" + std::to_string(id.number) + " is another row since transaction " +
-           short_txid(freed->second.taken_by);
-  }
-  return "";
+void LaterWrites::conflict(const TableLayout& layout, const Row& row, const std::string& why, const Upkeep* spoils) {
+  mistake_.found.add({layout.name(), key_text(layout, rowid_of(row), row), name_ + " " + why},
+                     spoils ? kept_text(*spoils) : "");
 }
 
 }  // namespace litefs::rows

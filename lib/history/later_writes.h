@@ -1,66 +1,70 @@
-// What the transactions after a mistake have done to its rows, as far as the backup has them. A row's present values
-// cannot tell that: a new row may have got a freed id, and a later write may have set the mistake's value on purpose.
+// Applies one later transaction to the wrong rows of a mistake (mistake.h), column by column. A row's present values
+// could not do that: a new row may have got a freed id, and a later write may have set the mistake's value on purpose.
 //
-// Its memory grows with the rows that it finds, and with the deletions in tables that the mistake's rows refer to.
+// - A written column gets the later value. If the column was wrong, that is a conflict, as the value may have been
+//   computed from the wrong one. The time of a row's last update is no conflict.
+// - A sum that triggers keep (upkeep.h) moves by as much as the transaction has moved it. It stays if the transaction
+//   has only given rows their wanted values, as an earlier undo does.
+// - A wrong row that is deleted, replaced, or tied to others (changed_keys.h) is a conflict, unless it is right then.
+// - If a kept value could have several meanings, the conflict cannot be skipped.
+//
 // Thread rule: one thread at a time.
 #pragma once
 
-#include <cstdint>
-#include <map>
+#include <set>
 #include <string>
-#include <unordered_map>
-#include <utility>
+#include <vector>
 
-#include "history/past_walk.h"
+#include "history/mistake.h"
 
 namespace litefs::rows {
 
-struct Mistake;
-
 class LaterWrites {
  public:
-  // `range` is the mistake's. Its reader and the mistake outlive this.
-  LaterWrites(const PastRange& range, Mistake& mistake);
-  LaterWrites(const LaterWrites&) = delete;
-  LaterWrites& operator=(const LaterWrites&) = delete;
+  explicit LaterWrites(Mistake& mistake) : mistake_(mistake) {}
 
-  // Reads the transactions that the reader knows of, and that no earlier call has read. kUnsupported: one of the
-  // mistake's tables was dropped, renamed or redefined since.
-  Status read_on(const RestoreProgress& progress);
-  // Whether exactly the transactions up to that position have been read.
-  bool has_reached(const Position& live) const { return live.txid == last_.txid && live.checksum == last_.checksum; }
-  // Frees the scratch copy of the database. No read_on() may follow.
-  void end_reading() { walk_ = nullptr; }
-
-  // Why reversing this pair of versions (mistake.h) would overwrite a later write, or give the row another parent.
-  // Empty: it would not.
-  std::string obstacle(const TableLayout& table, const Row* before, const Row* after) const;
+  // `may_renumber`: rows without a key may get other rowids in this transaction, as in a VACUUM.
+  void begin(TxId txid, bool is_mistake, bool may_renumber);
+  // A change of the row with that key. Its two versions may come in two calls. `table` is null if the mistake has none
+  // of that name.
+  Status add(Mistake::Table* table, const TableLayout& layout, const std::string& key, const Row& before,
+             const Row& after);
+  Status finish();
+  // After the finish() of a mistake: counts the wrong rows, and notes those that computed columns depend on.
+  Status survey(Mistake::Table& table);
 
  private:
-  struct FreedId {
-    size_t columns = 0;  // these two are of the row that had it
-    size_t row_hash = 0;
-    TxId taken_by{};  // 0: no other row has got it
+  // What the transaction has done to the source of an Upkeep.
+  struct Activity {
+    bool repairs = false;  // these two are about its inputs
+    bool changes = false;
+    bool writes = false;
   };
-  struct Parent {
-    std::string key_name;
-    std::unordered_map<int64_t, FreedId> freed;
+  struct Write {
+    Row wanted;  // before it
+    Row moved;   // after it, but for sums
+    Row before;
+    Row after;
+    bool was_wrong = false;
+    bool is_by_column = false;
   };
 
-  Status take(TxId txid, const PageChange& change);
-  void note_parent(const RowChange& change, TxId txid);
-  Status note_write(size_t index, const RowChange& change, TxId txid);
+  Result<Write> write_of(Mistake::Table& table, const std::string& key, const Row* before, const Row* after);
+  const Upkeep* keeper_of(const Mistake::Table& table, size_t column) const;
+  Status note_activity(const TableLayout& layout, const Write& write);
+  Status note_dependence(size_t index, const TableLayout& layout, const Row& row);
+  Status apply(Mistake::Table& table, const std::string& key, Write write);
+  void apply_columns(Mistake::Table& table, Write& write);
+  void conflict(const TableLayout& layout, const Row& row, const std::string& why, const Upkeep* spoils);
 
   Mistake& mistake_;
-  const TxId mistake_end_;
-  PastRange range_;
-  std::map<std::string, size_t> indexes_;  // of the mistake's tables that it has not dropped
-  Decoder decoder_;
-  PastVisitor visitor_;
-  ResumableWalk walk_;
-  Position last_;
-  std::map<std::pair<std::string, std::string>, TxId> written_;  // by table and key
-  std::map<std::string, Parent> parents_;                        // by name, in lower case
+  std::optional<RowPairs> step_;                      // the transaction's versions of rows that are or may become wrong
+  std::set<std::string> stepped_;                     // their tables
+  std::set<std::pair<size_t, std::string>> derived_;  // by Upkeep: the selections of its wrong rows
+  std::vector<Activity> activity_;                    // by Upkeep
+  std::string name_;                                  // "transaction 4d2"
+  bool is_mistake_ = false;
+  bool may_renumber_ = false;
 };
 
 }  // namespace litefs::rows

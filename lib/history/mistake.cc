@@ -3,117 +3,24 @@
 #include <algorithm>
 
 #include "base/text.h"
-#include "base/text_table.h"
-#include "history/changed_keys.h"
-#include "history/history.h"
+#include "history/past_walk.h"
 #include "rows/row_text.h"
 
 namespace litefs::rows {
 namespace {
 
-constexpr const char* kSequenceTable = "sqlite_sequence";
-
-class MistakeReader {
- public:
-  MistakeReader(const PastRange& range, Decoder& decoder, Mistake& mistake)
-      : range_(range), decoder_(decoder), mistake_(mistake) {}
-
-  Status read(const PageChange& change) {
-    if (change.after.size_pages == 0)
-      return Error(ErrorCode::kUnsupported, "that has deleted the database; 'litefs restore' brings it back");
-    const int32_t version = TRY(TreeReader::open(change.before)).user_version();
-    if (version != TRY(TreeReader::open(change.after)).user_version())
-      range_.warn("that has also changed PRAGMA user_version, which the undo does not set back to " +
-                  std::to_string(version));
-    const auto refuse = [](const TableLayout& table) -> Status {
-      return refuse_table(table.name(), table.readable().error().message());
-    };
-    TRY(decoder_.decode(change, {.table = [this](const TableChange& table) { return take_table(table); },
-                                 .row = [this](const RowChange& row) { return take_row(row); },
-                                 .unreadable = refuse}));
-    for (const auto& entry : before_->objects) {
-      const SchemaObject& object = entry.second;
-      if (!is_changed(object, *before_, after()) || object.is_stored_table()) continue;
-      const auto table = std::ranges::find_if(mistake_.tables, [&](const Mistake::Table& one) {
-        return one.is_dropped && lower_case(one.layout.name()) == lower_case(object.table);
-      });
-      if (table == mistake_.tables.end()) return refuse_change_of(object);
-      table->dependents.push_back(object);
+// Columns may have been appended since the versions were stored.
+RowPairs::Take wrong_ones(const Mistake::Table& table, const TakeVersions& take) {
+  return [&table, &take](const std::string& key, const Row* wanted, const Row* live) -> Status {
+    Row pair[2] = {wanted ? *wanted : Row(), live ? *live : Row()};
+    for (Row& row : pair) {
+      while (!row.empty() && row.size() <= table.layout.columns().size()) {
+        Value appended = TRY(table.layout.default_of(row.size() - 1));
+        row.insert(row.end() - 1, std::move(appended));
+      }
     }
-    for (const auto& [rowid, object] : after().objects) {
-      if (is_changed(object, after(), *before_)) return refuse_change_of(object);
-    }
-    return {};
-  }
-
- private:
-  const Schema& after() const { return *decoder_.schema(); }
-  bool is_changed(const SchemaObject& object, const Schema& own, const Schema& other) const {
-    return !is_internal_name(object.name) && range_.takes(own, object.table) && !other.has(object);
-  }
-  static Error refuse_change_of(const SchemaObject& object) {
-    return refuse_table(object.table, "the schema was changed: the " + object.type + " " + object.name);
-  }
-
-  Status take_table(const TableChange& change) {
-    const std::string& name = change.table.name();
-    if (is_internal_name(name)) return {};
-    if (const SchemaObject* owner = before_->owner_of(name)) return refuse_change_of(*owner);
-    if (const SchemaObject* now = after().find("table", name)) return refuse_change_of(*now);
-    TRY(begin_table(change.table));
-    mistake_.tables.back().is_dropped = true;
-    return {};
-  }
-
-  // The rows of a search index depend on all later writes. So only its content is undone, and then it is rebuilt.
-  Status begin_table(const TableLayout& table) {
-    current_ = &table;
-    const SchemaObject* const owner = before_->owner_of(table.name());
-    if (owner && !owner->module().starts_with("fts")) return refuse_table(owner->name, "it is a virtual table");
-    if (owner) mistake_.searches.insert(owner->name);
-    is_kept_ = !owner || table.name() == owner->name + "_content";
-    if (is_kept_) mistake_.tables.push_back({table});
-    return {};
-  }
-
-  Status take_row(const RowChange& change) {
-    const TableLayout& table = change.table;
-    if (table.name() == kSequenceTable) {
-      if (change.before && change.before->size() == 2)
-        mistake_.sequences[(*change.before)[0].bytes] = (*change.before)[1];
-      return {};
-    }
-    if (&table != current_) TRY(begin_table(table));
-    for (const Row* row : {change.before, change.after}) {
-      if (!row || !is_kept_) continue;
-      Row version = *row;
-      version.push_back(Value::integer(change.rowid));
-      TRY(mistake_.versions.add(std::ssize(mistake_.tables) - 1, key_of_version(table, version, change.rowid),
-                                row == change.before ? &version : nullptr, row == change.after ? &version : nullptr));
-    }
-    return range_.progress(0, 0);
-  }
-
-  const PastRange& range_;
-  Decoder& decoder_;
-  Mistake& mistake_;
-  const std::shared_ptr<const Schema> before_ = decoder_.schema();
-  const TableLayout* current_ = nullptr;
-  bool is_kept_ = false;
-};
-
-// Empty: the versions differ only in their rowids.
-Result<std::string> reversing_sql(const TableLayout& table, const Row* before, const Row* after) {
-  const RowChange reverse{table, rowid_of(after ? *after : *before), after, before};
-  if (!after) return sql_insert("INSERT OR ABORT", reverse, !has_key(table, *before));
-  if (before && std::equal(before->begin(), before->end() - 1, after->begin())) return std::string();
-  std::string condition = TRY(sql_condition(reverse, !has_key(table, *after)));
-  for (size_t i = 0; i < table.columns().size(); ++i) {
-    if (before && has_key(table, *after) && (*before)[i] == (*after)[i]) continue;
-    condition += " AND " + sql_name(table.columns()[i].name) + " IS " + sql_value((*after)[i]);
-    if ((*after)[i].type == Value::Type::kText) condition += " COLLATE BINARY";
-  }
-  return (before ? sql_update(reverse) : "DELETE FROM " + sql_name(table.name())) + " WHERE " + condition;
+    return table.are_same(pair[0], pair[1]) ? Status() : take(key, pair[0], pair[1]);
+  };
 }
 
 }  // namespace
@@ -122,63 +29,93 @@ bool has_key(const TableLayout& table, const Row& version) {
   return !table.key().empty() && std::ranges::none_of(table.key(), [&](size_t i) { return version[i].is_null(); });
 }
 
-std::string key_of_version(const TableLayout& table, const Row& row, int64_t rowid) {
-  return pack_row(has_key(table, row) ? table.key_of(row) : Row{Value(), Value::integer(rowid)});
+std::string key_of_version(const TableLayout& table, const Row& version) {
+  return pack_row(has_key(table, version) ? table.key_of(version) : Row{Value(), version.back()});
+}
+
+Result<Row> version_in(const TableLayout& other, const TableLayout& table, const Row& row, int64_t rowid) {
+  const std::vector<Column>& own = table.columns();
+  Row version(other.columns().size() + 1, Value::integer(rowid));
+  for (size_t i = 0; i < other.columns().size(); ++i) {
+    const std::string& name = other.columns()[i].name;
+    const size_t at =
+        i < own.size() && own[i].name == name ? i : std::ranges::find(own, name, &Column::name) - own.begin();
+    version[i] = at < own.size() ? row[at] : TRY(other.default_of(i));
+  }
+  return version;
+}
+
+bool Mistake::Table::are_same(const Row& one, const Row& other) const {
+  if (one.empty() || other.empty()) return one.empty() == other.empty();
+  for (size_t i = 0; i < layout.columns().size(); ++i) {
+    if (!layout.columns()[i].is_generated && one[i] != other[i]) return false;
+  }
+  return !keeps_rowids || one.back() == other.back();
+}
+
+std::string Mistake::Table::name_of(const Row& version) const {
+  return layout.name() + ":" + key_text(layout, rowid_of(version), version);
+}
+
+Status Mistake::for_each(const Table& table, const TakeVersions& take) {
+  return versions.for_each(table.group, wrong_ones(table, take));
+}
+
+Result<std::pair<Row, Row>> Mistake::find(const Table& table, const std::string& key) {
+  std::pair<Row, Row> pair;
+  const TakeVersions take = [&](const std::string&, const Row& wanted, const Row& live) {
+    pair = {wanted, live};
+    return Status();
+  };
+  if (table.wrong_rows != 0) TRY(versions.find(table.group, key, wrong_ones(table, take)));
+  return pair;
+}
+
+std::string Mistake::obstacle(const Table& table, const std::string& key, const Row& wanted, const Row& live) const {
+  const auto skipped = table.owner == table.name ? left.end() : left.find(table.owner);
+  if (skipped != left.end() && skipped->second.contains(rowid_of(wanted.empty() ? live : wanted)))
+    return "the row that it indexes is skipped";
+  for (const ForeignKey& foreign : table.layout.foreign_keys()) {
+    const auto parent = parents.find(foreign.parent);
+    if (wanted.empty() || parent == parents.end()) continue;
+    const Value& id = wanted[foreign.column];
+    if (id.type != Value::Type::kInteger || (!live.empty() && live[foreign.column] == id)) continue;
+    const auto freed = parent->second.freed.find(id.number);
+    const bool names_id = foreign.parent_column.empty() || foreign.parent_column == parent->second.key_name;
+    if (!names_id || freed == parent->second.freed.end() || freed->second.taken_by == TxId()) continue;
+    return "its parent " + foreign.parent + ":" + std::to_string(id.number) + " is another row since transaction " +
+           short_txid(freed->second.taken_by);
+  }
+  return table.keys.obstacle(key);
+}
+
+void Mistake::skip(Table& table, const Row& wanted, const Row& live, const std::string& why, UndoOutcome& outcome) {
+  const Row& version = wanted.empty() ? live : wanted;
+  const std::vector<Column>& columns = table.layout.columns();
+  std::string spoils = table.kind == Table::Kind::kOpaque ? table.owner : "";
+  for (const Upkeep& one : upkeep) {
+    const bool is_source = one.source == table.name;
+    for (const Row* row : {&wanted, &live}) {
+      if (is_source && one.follows_rowid && !row->empty()) left[one.target].insert(rowid_of(*row));
+    }
+    bool is_tied = is_source && !one.follows_rowid && one.depends_on(table.layout, wanted, live);
+    is_tied = is_tied || (one.target == table.owner && one.kind == Upkeep::Kind::kVirtualTable && !one.follows_rowid);
+    for (size_t i = 0; i < columns.size() && !is_tied; ++i)
+      is_tied = one.keeps(table.name, columns[i]) && (wanted.empty() || live.empty() || wanted[i] != live[i]);
+    if (is_tied) spoils = kept_text(one);
+  }
+  table.keys.skip(key_of_version(table.layout, version), table.name_of(version));
+  outcome.add({table.layout.name(), key_text(table.layout, rowid_of(version), version), why}, spoils);
+}
+
+std::string kept_text(const Upkeep& upkeep) {
+  return upkeep.target + (upkeep.column.empty() ? "" : ".") + upkeep.column + ", which is kept from " + upkeep.source;
 }
 
 Error refuse_table(const std::string& table, const std::string& why) {
   return {ErrorCode::kUnsupported, table + " cannot be undone, as " + why +
-                                       ". Nothing was changed. Name the other tables with -table, or take the old rows "
-                                       "from a file of 'litefs restore'"};
-}
-
-Status Mistake::read(const PastRange& range) {
-  versions = TRY(RowPairs::create());
-  Decoder decoder({.takes = [&](const Schema& schema, const std::string& table) {
-    return is_internal_name(table) ? table == kSequenceTable : range.takes(schema, table);
-  }});
-  const auto take = [&](const PastTransaction&, const PageChange& change) {
-    return MistakeReader(range, decoder, *this).read(change);
-  };
-  const WalkedRange walked = TRY(walk_past(range, decoder, {.takes_each = false, .take = take}));
-  if (walked.is_lost) return Error(ErrorCode::kInvalid, "a failover has undone that already; 'litefs diff' shows it");
-  for (const std::string& other : walked.companions)
-    range.warn("the same transaction has changed " + other + ", which needs an undo of its own");
-  later = std::make_unique<LaterWrites>(range, *this);
-  return later->read_on(range.progress);
-}
-
-Status Mistake::write_sql(const PastRange& range, std::ostream& out) {
-  out << "-- These hold what triggers did, so run them with triggers off: '.dbconfig enable_trigger off' in sqlite3.\n"
-         "PRAGMA foreign_keys=OFF;\nBEGIN IMMEDIATE;\n";
-  for (const Table& table : tables) {
-    if (table.is_dropped) out << table.layout.sql() << "\n;\n";
-    const int64_t group = &table - tables.data();
-    ChangedKeys keys(table.layout);
-    TRY(keys.read(versions, group));
-    TRY(versions.for_each(group, [&](const std::string&, const Row* before, const Row* after) {
-      const std::string obstacle = later->obstacle(table.layout, before, after);
-      if (!obstacle.empty()) keys.skip(before ? *before : *after, obstacle);
-      return range.progress(0, 0);
-    }));
-    // Deletions, updates and insertions, in the order that frees unique values first.
-    for (const int pass : {-1, 0, 1}) {
-      TRY(versions.for_each(group, [&](const std::string&, const Row* before, const Row* after) -> Status {
-        if (int{before != nullptr} - int{after != nullptr} != pass) return {};
-        const std::string sql = TRY(reversing_sql(table.layout, before, after));
-        std::string obstacle = later->obstacle(table.layout, before, after);
-        if (obstacle.empty()) obstacle = keys.obstacle(before ? *before : *after);
-        if (!sql.empty())
-          out << (obstacle.empty() ? sql : "-- conflict: " + printable(obstacle) + "\n-- " + printable(sql)) << ";\n";
-        return check_output(range, out);
-      }));
-    }
-    for (const SchemaObject& object : table.dependents) out << object.sql << "\n;\n";
-  }
-  for (const std::string& name : searches)
-    out << "INSERT INTO " << sql_name(name) << "(" << sql_name(name) << ") VALUES('rebuild');\n";
-  out << "COMMIT;\n";
-  return {};
+                                       ". Nothing was changed. 'litefs diff' shows the old rows, and -table undoes "
+                                       "tables that do not depend on it"};
 }
 
 }  // namespace litefs::rows

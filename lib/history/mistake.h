@@ -1,48 +1,119 @@
-// The net effect of the transactions that are to be undone, read from the backup before any lock is taken.
+// What the transactions that are to be undone have left wrong. For each such row it has two versions: the *live* one,
+// and the *wanted* one, which the row would have if only the other transactions had run. mistake_reader.h fills it.
 //
 // Rows are paired by their declared primary key, as VACUUM and REPLACE give a row another rowid. Only a row without
-// such a key goes by its rowid. Thread rule: one thread at a time.
+// such a key goes by its rowid. Names that index a map or set are in lower case. Thread rule: one thread at a time.
 #pragma once
 
 #include <cstdint>
 #include <map>
-#include <memory>
-#include <ostream>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
-#include "history/later_writes.h"
+#include "history/changed_keys.h"
+#include "history/upkeep.h"
+#include "rows/row_pairs.h"
 
 namespace litefs::rows {
 
-// A *version* of a row has the table's columns, and then the rowid.
 inline int64_t rowid_of(const Row& version) { return version.back().number; }
 // False: the table has no primary key, or this row's has a NULL.
 bool has_key(const TableLayout& table, const Row& version);
 // By which versions are paired.
-std::string key_of_version(const TableLayout& table, const Row& row, int64_t rowid);
+std::string key_of_version(const TableLayout& table, const Row& version);
+// The row as a version of the other table, whose columns are found by name. Those that it lacks get their defaults.
+Result<Row> version_in(const TableLayout& other, const TableLayout& table, const Row& row, int64_t rowid);
+
+struct UndoOutcome {
+  static constexpr size_t kConflictsListedMax = 100'000;
+  struct Table {
+    std::string name;
+    bool is_created = false;  // or has got its old definition
+    uint64_t restored = 0;    // the mistake has deleted, updated or inserted these
+    uint64_t reverted = 0;
+    uint64_t removed = 0;
+  };
+  struct Conflict {
+    std::string table;
+    std::string key;  // as key_text(); empty: it is about no single row
+    std::string why;
+  };
+
+  std::vector<Table> tables{};  // those that change
+  std::vector<Conflict> conflicts{};
+  uint64_t conflict_count = 0;
+  uint64_t already_undone = 0;
+  std::vector<std::string> undone_examples{};  // of those, as TABLE:KEY
+  std::string unskippable{};                   // what skipping the conflicts would leave wrong; empty: nothing
+  bool is_refused = false;                     // because of conflicts
+  bool is_committed = false;
+
+  // `spoils` is as `unskippable`.
+  void add(Conflict conflict, const std::string& spoils = "") {
+    if (++conflict_count <= kConflictsListedMax) conflicts.push_back(std::move(conflict));
+    if (unskippable.empty()) unskippable = spoils;
+  }
+};
 
 struct Mistake {
   struct Table {
-    TableLayout layout;
-    bool is_dropped = false;
-    std::vector<SchemaObject> dependents{};  // the indexes and triggers that were dropped with it
+    enum class Kind {
+      kStored,   // also the content of a full-text table
+      kMembers,  // the rowids that an external-content index has
+      kOpaque,   // a part of a virtual table that can only return to exactly its former state
+      kRtree,    // the virtual table itself (rtree_rows.h)
+    };
+
+    TableLayout layout;  // the wanted one
+    Kind kind = Kind::kStored;
+    std::string name{};
+    std::string owner{};                     // its virtual table, or else `name`
+    int64_t group = 0;                       // in `versions`
+    bool keeps_rowids = false;               // its hidden rowids matter to a virtual table
+    bool is_reshaped = false;                // it is dropped, or lacks columns
+    std::vector<SchemaObject> dependents{};  // the indexes and triggers that went with that
+    uint64_t wrong_rows = 0;
+    ChangedKeys keys{};
+
+    bool are_same(const Row& one, const Row& other) const;
+    // As TABLE:KEY.
+    std::string name_of(const Row& version) const;
+  };
+  struct FreedId {
+    size_t columns = 0;  // these two are of the row that had it
+    size_t row_hash = 0;
+    TxId taken_by{};  // 0: no other row has got it
+  };
+  struct Parent {
+    std::string key_name;
+    std::unordered_map<int64_t, FreedId> freed;
   };
 
-  std::vector<Table> tables{};
-  RowPairs versions{};                       // the group is the index into `tables`
-  std::set<std::string> searches{};          // full-text tables whose indexes have changed
-  std::map<std::string, Value> sequences{};  // of the dropped tables with AUTOINCREMENT
-  std::unique_ptr<LaterWrites> later{};      // refers to this object, and to the range's reader
+  std::map<std::string, Table> tables{};
+  RowPairs versions{};
+  int64_t last_group = 0;
+  std::set<std::string> virtual_tables{};           // those that it has written
+  std::map<std::string, int64_t> sequences{};       // the wanted values of sqlite_sequence
+  std::map<std::string, Parent> parents{};          // the tables that foreign keys refer to
+  std::vector<Upkeep> upkeep{};                     // of all schemas since
+  std::map<std::string, std::set<int64_t>> left{};  // by full-text table: the rowids of rows that are skipped
+  UndoOutcome found{};                              // the conflicts with later writes, and what those have undone
 
-  // kUnsupported: it has changed the schema other than by DROP TABLE, or a virtual table that cannot be rebuilt.
-  Status read(const PastRange& range);
-  // Statements that reverse it, for a repair by hand. Those that would overwrite a later write are comments.
-  Status write_sql(const PastRange& range, std::ostream& out);
+  // The rows that are wrong, in the order of their keys.
+  Status for_each(const Table& table, const TakeVersions& take);
+  // The wanted and the live version. Both are empty if the row is not wrong.
+  Result<std::pair<Row, Row>> find(const Table& table, const std::string& key);
+  // Why a wrong row cannot be undone, though no later transaction has written it. Empty: it can.
+  std::string obstacle(const Table& table, const std::string& key, const Row& wanted, const Row& live) const;
+  // Notes a conflict for which the whole row stays as it is.
+  void skip(Table& table, const Row& wanted, const Row& live, const std::string& why, UndoOutcome& outcome);
 };
 
-// Says why a table cannot be undone, and the ways out.
+// "post.votes, which is kept from vote"
+std::string kept_text(const Upkeep& upkeep);
+// Says why a table cannot be undone, and the way out.
 Error refuse_table(const std::string& table, const std::string& why);
 
 }  // namespace litefs::rows

@@ -42,7 +42,13 @@ class PastWalk {
       : range_(range), decoder_(decoder), visitor_(visitor), shadow_(std::move(shadow)) {}
 
   Result<WalkedRange> run() {
-    TRY(plan());
+    for (const TxRange& one : visitor_.joined) {
+      if (has_begun_) break;
+      TRY(plan(one.last));
+      if (walked_.is_lost)
+        return Error(ErrorCode::kInvalid, "a failover has undone that already; 'litefs diff' shows it");
+    }
+    TRY(plan(range_.until));
     if (!has_begun_) TRY(restore_start());
     for (int catalogs = 1;; ++catalogs) {
       const Status followed = follow_legs();
@@ -51,7 +57,7 @@ class PastWalk {
       TRY(range_.reader.refresh());
       if (catalogs == kCatalogsMax || range_.reader.chain()->base == chain_->base)
         return Error(ErrorCode::kCorrupt, followed.error().message());
-      TRY(plan());
+      TRY(plan(range_.until));
     }
     TRY(begin());
     if (!visitor_.takes_each) TRY(give());
@@ -61,21 +67,20 @@ class PastWalk {
   }
 
  private:
-  Status plan() {
+  Status plan(const RestorePoint& until) {
     chain_ = range_.reader.chain();
-    const RestorePlan end = TRY(plan_restore(chain_->catalog, chain_->damage, range_.name, range_.until));
+    const RestorePlan end = TRY(plan_restore(chain_->catalog, chain_->damage, range_.name, until));
     if (!end.info.caveat.empty()) range_.warn(end.info.caveat);
     const std::vector<Timeline>& timelines = chain_->catalog.databases.at(range_.name).timelines;
-    const Timeline* const last = TRY(find_end(timelines));
-    legs_ = legs_to(timelines, *last, range_.until.txid.value_or(last->last().txid));
+    const Timeline* const last = TRY(find_end(timelines, until));
+    legs_ = legs_to(timelines, *last, until.txid.value_or(last->last().txid));
     walked_.is_lost = std::ranges::none_of(legs_to(timelines, timelines.back(), TxId{UINT64_MAX}), [&](const Leg& leg) {
       return leg.timeline == last && leg.last >= legs_.back().last;
     });
     return {};
   }
 
-  Result<const Timeline*> find_end(const std::vector<Timeline>& timelines) const {
-    const RestorePoint& until = range_.until;
+  Result<const Timeline*> find_end(const std::vector<Timeline>& timelines, const RestorePoint& until) const {
     std::vector<const Timeline*> found;
     for (const Timeline& timeline : timelines) {
       if (!timeline.first || timeline.first->time_ms > until.time_ms.value_or(INT64_MAX)) continue;
@@ -153,7 +158,7 @@ class PastWalk {
           (first.txid == at_.position.txid && first.checksum != at_.position.checksum)) {
         TRY(begin());
         TRY(jump(*leg.timeline, leg.first()));
-        if (visitor_.takes_each) TRY(give());
+        if (is_given()) TRY(give());
       }
       std::span<const Section> rest = sections_ahead(leg);
       TRY(range_.reader.read_records(rest, [&](RecordReader& record, int64_t time_ms) -> Result<bool> {
@@ -183,10 +188,20 @@ class PastWalk {
     if (!has_begun_) return {};
     for (const DatabaseId member : header.group_members) {
       for (const auto& [name, database] : chain_->catalog.databases) {
-        if (database.id == member && name != range_.name) walked_.companions.insert(name);
+        if (database.id == member && name != range_.name && joined_range()) walked_.companions.insert(name);
       }
     }
-    return visitor_.takes_each ? give() : Status();
+    return is_given() ? give() : Status();
+  }
+
+  const TxRange* joined_range() const {
+    const TxId txid = at_.position.txid;
+    const auto found = std::ranges::find_if(visitor_.joined, [&](const TxRange& one) { return txid <= one.last.txid; });
+    return found != visitor_.joined.end() && found->first <= txid ? &*found : nullptr;
+  }
+  bool is_given() const {
+    const TxRange* const joined = joined_range();
+    return visitor_.takes_each && (!joined || joined->last.txid == at_.position.txid);
   }
 
   Status check_position(const RestorePoint& point) const {

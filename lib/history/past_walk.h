@@ -31,6 +31,11 @@ struct PastRange {
   bool takes(const Schema& schema, const std::string& table) const;
 };
 
+struct TxRange {
+  TxId first;
+  RestorePoint last;  // it has a TXID
+};
+
 struct PastTransaction {
   Position position;
   int64_t time_ms = 0;
@@ -46,6 +51,8 @@ struct WalkedRange {
 struct PastVisitor {
   // False: all transactions of the range are given as one.
   bool takes_each = true;
+  // Each of these is given as one. They must be in the newest history. Only they have companions.
+  std::vector<TxRange> joined{};
   // It is to have the decoder decode the change.
   std::function<Status(const PastTransaction&, const PageChange&)> take;
 };

@@ -11,15 +11,13 @@ namespace {
 // Leaving a row as it is may put it into the way of another, so the table is tried again.
 constexpr int kUndoRoundsMax = 10;
 constexpr uint64_t kRowsBetweenPauses = 4096;
-constexpr uint64_t kUndoneExamplesMax = 10;
-constexpr size_t kPreparedUpdatesMax = 100;
 
 class TableUndo {
  public:
   TableUndo(const TableUndoRequest& request, UndoOutcome& outcome) : request_(request), outcome_(outcome) {}
 
   Status run() {
-    TRY(prepare());
+    pending_ = TRY(RowPairs::create());
     const UndoOutcome earlier = outcome_;
     const bool skips = request_.settings.skips_conflicts;
     if (skips) TRY(db_.exec("SAVEPOINT table_undo"));
@@ -27,7 +25,7 @@ class TableUndo {
       const size_t blocked = blocked_count();
       TRY(run_round());
       if (!skips || blocked_count() == blocked) break;
-      if (round == kUndoRoundsMax) return refuse_table(live_.name(), "too many of its rows are in each other's way");
+      if (round == kUndoRoundsMax) return refuse_table(layout_.name(), "too many of its rows are in each other's way");
       TRY(db_.exec("ROLLBACK TO table_undo"));
       outcome_ = earlier;
     }
@@ -37,215 +35,142 @@ class TableUndo {
   }
 
  private:
-  // Each takes a version of the live layout as its parameters.
-  struct Finder {
-    SqlStatement select;
-    SqlStatement remove;
-    std::string condition;
-    std::unordered_map<std::string, SqlStatement> updates{};  // by a character for each column: whether it is set
-  };
-
-  static std::string parameter(size_t index) { return "?" + std::to_string(index + 1); }
-  size_t blocked_count() const { return blocked_.size() + request_.changed_keys.skipped_sets(); }
-
-  Status prepare() {
-    pending_ = TRY(RowPairs::create());
-    const std::string table = "main." + sql_name(live_.name()),
-                      rowid = live_.has_rowid() ? TRY(live_.rowid_name()) : "0";
-    std::string all, names, values, key;
-    for (size_t i = 0; i < columns_.size(); ++i) {
-      append_item(all, ",", sql_name(columns_[i].name));
-      if (i >= mistaken_.layout.columns().size()) appended_.push_back(TRY(live_.default_of(i)));
-      if (columns_[i].is_generated) continue;
-      append_item(names, ",", sql_name(columns_[i].name));
-      append_item(values, ",", parameter(i));
-    }
-    // The first comparison uses the index, and the second tells 'a' from 'A'.
-    for (const size_t i : live_.key()) {
-      const std::string equal = sql_name(columns_[i].name) + "=" + parameter(i);
-      append_item(key, " AND ", equal);
-      append_item(key, " AND ", equal + " COLLATE BINARY");
-    }
-    const auto finder = [&](const std::string& condition) -> Result<Finder> {
-      const std::string from = " FROM " + table + " WHERE " + condition;
-      SqlStatement select = TRY(SqlStatement::prepare(db_, "SELECT " + all + "," + rowid + from));
-      return Finder{select, TRY(SqlStatement::prepare(db_, "DELETE" + from)), condition};
-    };
-    if (!key.empty()) by_key_ = TRY(finder(key));
-    if (live_.has_hidden_rowid()) {
-      by_rowid_ = TRY(finder(rowid + "=" + parameter(columns_.size())));
-      append_item(names, ",", rowid);
-      append_item(values, ",", parameter(columns_.size()));
-    }
-    // OR ABORT, as a constraint with ON CONFLICT REPLACE would delete a later row.
-    insert_ =
-        TRY(SqlStatement::prepare(db_, "INSERT OR ABORT INTO " + table + "(" + names + ") VALUES(" + values + ")"));
-    return {};
-  }
+  size_t blocked_count() const { return blocked_.size() + table_.keys.skipped_sets(); }
 
   Status run_round() {
-    counts_ = {live_.name(), request_.is_created};
-    RowPairs& versions = request_.mistake.versions;
-    const auto group = static_cast<int64_t>(request_.index);
+    counts_ = {layout_.name(), table_.is_reshaped || !table_.dependents.empty()};
+    if (is_rebuilt_) TRY(take_all_out());
+    if (table_.is_reshaped) TRY(writer_.run(layout_.sql(), sql_exists(layout_.name())));
     bool has_deleted = false;
-    Row wide_before, wide_after;
-    TRY(versions.for_each(group, [&](const std::string& key, const Row* before, const Row* after) {
-      has_deleted = has_deleted || !after;
-      return !after   ? Status()
-             : before ? revert(key, widened(*before, wide_before), widened(*after, wide_after))
-                      : remove(widened(*after, wide_after));
+    TRY(mistake_.for_each(table_, [&](const std::string& key, const Row& wanted, const Row& live) -> Status {
+      has_deleted = has_deleted || live.empty();
+      if (live.empty() || is_skipped(key, wanted, live)) return {};
+      ++(wanted.empty() ? counts_.removed : counts_.reverted);
+      return is_rebuilt_ ? pending_.add(0, key, &wanted, nullptr) : revert(key, wanted, live);
     }));
-    TRY(pending_.for_each(0, [&](const std::string& key, const Row* row, const Row*) { return put_back(key, *row); }));
+    TRY(pending_.for_each(0, [&](const std::string& key, const Row* wanted, const Row* live) -> Status {
+      const std::string why = wanted->empty() ? "" : TRY(insert(*wanted));
+      if (why.empty()) return {};
+      if (is_rebuilt_) return refuse_table(layout_.name(), table_.name_of(*wanted) + " is in the way: " + why);
+      return block(key, *wanted, *live, why);
+    }));
     TRY(pending_.clear());
     if (!has_deleted) return {};
-    return versions.for_each(group, [&](const std::string&, const Row* before, const Row* after) {
-      return after ? Status() : restore(widened(*before, wide_before));
+    return mistake_.for_each(table_, [&](const std::string& key, const Row& wanted, const Row& live) -> Status {
+      if (!live.empty() || is_skipped(key, wanted, live)) return {};
+      const std::string why = TRY(insert(wanted));
+      if (why.empty()) ++counts_.restored;
+      if (!why.empty()) mistake_.skip(table_, wanted, live, why, outcome_);
+      return {};
     });
   }
 
-  // The version in the live layout. If that needs a copy, it is made in `room`.
-  const Row& widened(const Row& version, Row& room) const {
-    if (appended_.empty()) return version;  // NOLINT(bugprone-return-const-ref-from-parameter): no temporaries
-    room = version;
-    room.insert(room.end() - 1, appended_.begin(), appended_.end());
-    return room;
+  bool is_skipped(const std::string& key, const Row& wanted, const Row& live) {
+    const auto blocked = blocked_.find(key);
+    const std::string why = blocked != blocked_.end() ? blocked->second : mistake_.obstacle(table_, key, wanted, live);
+    if (!why.empty()) mistake_.skip(table_, wanted, live, why, outcome_);
+    return !why.empty();
   }
 
-  Finder& finder_of(const Row& version) { return has_key(live_, version) ? by_key_ : by_rowid_; }
+  Status block(const std::string& key, const Row& wanted, const Row& live, const std::string& why) {
+    --counts_.reverted;
+    mistake_.skip(table_, wanted, live, blocked_[key] = why, outcome_);
+    return {};
+  }
+
+  // The script deletes row by row, so that it cannot drop a row that was written after it was printed.
+  Status take_all_out() {
+    const auto live = TRY(TableLayout::of(request_.live->name, request_.live->sql));
+    std::string all;
+    for (const Column& column : live->columns()) all += sql_name(column.name) + ",";
+    all += live->has_rowid() ? TRY(live->rowid_name()) : "0";
+    TRY(TRY(SqlStatement::prepare(db_, "SELECT " + all + " FROM " + name_)).run({}, [&](Row& row) -> Status {
+      const Row version = TRY(version_in(layout_, *live, row, rowid_of(row)));
+      if (writer_.keeps_script()) TRY(writer_.keep("DELETE FROM " + name_ + TRY(condition(*live, row, {})), ""));
+      TRY(heed_signals());
+      return pending_.add(0, key_of_version(layout_, version), &version, nullptr);
+    }));
+    TRY(writer_.require("NOT EXISTS(SELECT 1 FROM " + name_ + ")"));
+    return writer_.run("DROP TABLE " + name_, "NOT " + sql_exists(layout_.name()));
+  }
+
+  // Finds the row if it has these values: all of them, or those in which `wanted` differs.
+  Result<std::string> condition(const TableLayout& layout, const Row& live, const Row& wanted) {
+    const bool by_key = has_key(layout, live);
+    std::string sql = by_key ? "" : TRY(layout.rowid_name()) + "=" + writer_.value(live.back());
+    for (size_t i = 0; i < layout.columns().size(); ++i) {
+      const std::string name = sql_name(layout.columns()[i].name);
+      const bool is_key = by_key && std::ranges::count(layout.key(), i) != 0;
+      const bool stays = by_key && !wanted.empty() && wanted[i] == live[i];
+      if (!is_key && (stays || layout.columns()[i].is_generated || live[i].type == Value::Type::kOmitted)) continue;
+      // The first comparison uses the index, and the second tells 'a' from 'A'.
+      if (is_key) append_item(sql, " AND ", name + "=" + writer_.value(live[i]));
+      const bool is_text = live[i].type == Value::Type::kText;
+      if (!is_key || is_text)
+        append_item(sql, " AND ", "+" + name + " IS " + writer_.value(live[i]) + (is_text ? " COLLATE BINARY" : ""));
+    }
+    return " WHERE " + sql;
+  }
 
   Status heed_signals() {
     return ++rows_ % kRowsBetweenPauses == 0 ? request_.settings.pause(std::chrono::milliseconds(0)) : Status();
   }
 
-  Result<std::optional<Row>> find(const Row& version) {
+  // Answers the constraint that is in the way; empty: it is done.
+  Result<std::string> change(const std::string& sql) {
     TRY(heed_signals());
-    std::vector<Row> found = TRY(finder_of(version).select.all(version));
-    return found.empty() ? std::nullopt : std::optional(std::move(found[0]));
+    const Status done = writer_.change_row(sql, is_virtual_);
+    if (done.ok()) return std::string();
+    if (done.error().code() != ErrorCode::kExists) return done.error();
+    return "its old values do not fit any more: " + done.error().message();
   }
 
-  // Null: there is none.
-  const Column* differing_column(const Row& one, const Row& other) const {
-    for (size_t i = 0; i < columns_.size(); ++i) {
-      if (!columns_[i].is_generated && one[i] != other[i]) return &columns_[i];
+  // OR ABORT, as a constraint with ON CONFLICT REPLACE would delete a later row.
+  Status revert(const std::string& key, const Row& wanted, const Row& live) {
+    if (!wanted.empty() && (!table_.keeps_rowids || wanted.back() == live.back())) {
+      std::string sets;
+      for (size_t i = 0; i < columns_.size(); ++i) {
+        if (!columns_[i].is_generated && wanted[i] != live[i])
+          append_item(sets, ",", sql_name(columns_[i].name) + "=" + writer_.value(wanted[i]));
+      }
+      const std::string where = TRY(condition(layout_, live, wanted));
+      const std::string why = TRY(change("UPDATE OR ABORT " + name_ + " SET " + sets + where));
+      if (why.empty()) return {};
+      if (is_virtual_) return block(key, wanted, live, why);
     }
-    return nullptr;
-  }
-
-  Status conflict(const Row& version, std::string why) {
-    request_.changed_keys.skip(version, why);
-    outcome_.add({live_.name(), key_text(live_, rowid_of(version), version), std::move(why)});
-    return {};
-  }
-  Status changed_since(const Row& version, const Column& column) {
-    return conflict(version, "its column " + column.name + " was changed since");
-  }
-  std::string later_write(const Row* before, const Row* after) const {
-    const std::string why = request_.mistake.later->obstacle(mistaken_.layout, before, after);
-    return why.empty() ? request_.changed_keys.obstacle(before ? *before : *after) : why;
-  }
-  Status already_undone(const Row& version) {
-    if (++outcome_.already_undone <= kUndoneExamplesMax)
-      outcome_.undone_examples.push_back(live_.name() + ":" + key_text(live_, rowid_of(version), version));
-    return {};
-  }
-
-  Status remove(const Row& inserted) {
-    const std::optional<Row> now = TRY(find(inserted));
-    if (!now) return already_undone(inserted);
-    if (const Column* column = differing_column(*now, inserted)) return changed_since(inserted, *column);
-    if (const std::string why = later_write(nullptr, &inserted); !why.empty()) return conflict(inserted, why);
-    ++counts_.removed;
-    return finder_of(inserted).remove.run(inserted);
-  }
-
-  Status revert(const std::string& key, const Row& before, const Row& after) {
-    if (!differing_column(before, after)) return {};
-    if (const auto found = blocked_.find(key); found != blocked_.end()) return conflict(after, found->second);
-    std::optional<Row> now = TRY(find(after));
-    if (!now) return conflict(after, "it was deleted since");
-    // Without a key, only equal values show that the rowid still means the same row.
-    if (!has_key(live_, after) && differing_column(*now, before)) {
-      if (const Column* column = differing_column(*now, after)) return changed_since(after, *column);
-    }
-    Row& wanted = *now;
-    std::string set(columns_.size(), '0');
-    for (size_t i = 0; i < columns_.size(); ++i) {
-      if (columns_[i].is_generated || before[i] == after[i] || wanted[i] == before[i]) continue;
-      if (wanted[i] != after[i]) return changed_since(after, columns_[i]);
-      wanted[i] = before[i];
-      set[i] = '1';
-    }
-    if (set.find('1') == set.npos) return already_undone(after);
-    if (const std::string why = later_write(&before, &after); !why.empty()) return conflict(after, why);
-    Finder& finder = finder_of(after);
-    Status updated = TRY(update_of(finder, set))->run(wanted);
-    if (updated.ok()) ++counts_.reverted;
-    if (updated.ok() || updated.error().code() != ErrorCode::kExists) return updated;
-    TRY(finder.remove.run(after));
-    return pending_.add(0, key, &wanted, nullptr);
-  }
-
-  // It sets no other columns, so that their indexes are not written.
-  Result<SqlStatement*> update_of(Finder& finder, const std::string& set) {
-    if (const auto known = finder.updates.find(set); known != finder.updates.end()) return &known->second;
-    if (finder.updates.size() == kPreparedUpdatesMax) finder.updates.clear();
-    std::string list;
-    for (size_t i = 0; i < set.size(); ++i) {
-      if (set[i] == '1') append_item(list, ",", sql_name(columns_[i].name) + "=" + parameter(i));
-    }
-    const std::string sql =
-        "UPDATE OR ABORT main." + sql_name(live_.name()) + " SET " + list + " WHERE " + finder.condition;
-    return &(finder.updates[set] = TRY(SqlStatement::prepare(db_, sql)));
-  }
-
-  // Answers the constraint that is in the way; empty: the row is in.
-  Result<std::string> insert(const Row& version) {
     TRY(heed_signals());
-    const Status inserted = insert_.run(version);
-    if (inserted.ok()) return std::string();
-    if (inserted.error().code() != ErrorCode::kExists) return inserted.error();
-    return "its old values do not fit any more: " + inserted.error().message();
+    TRY(writer_.change_row("DELETE FROM " + name_ + TRY(condition(layout_, live, {})), is_virtual_));
+    return wanted.empty() ? Status() : pending_.add(0, key, &wanted, &live);
   }
 
-  Status put_back(const std::string& key, const Row& version) {
-    const std::string obstacle = TRY(insert(version));
-    if (!obstacle.empty()) return conflict(version, blocked_[key] = obstacle);
-    ++counts_.reverted;
-    return {};
-  }
-
-  // The insertion comes first: if it succeeds, as most do, it has also proved that the key was free.
-  Status restore(const Row& deleted) {
-    std::string why = later_write(&deleted, nullptr);
-    if (why.empty() && mistaken_.is_dropped && !request_.is_created) why = "a new table has that name";
-    const bool may_return = why.empty();
-    if (may_return) why = TRY(insert(deleted));
+  Result<std::string> insert(const Row& version, bool has_rowid = true) {
+    std::string names, values;
+    // Without a trial, a script cannot know whether the old rowid is free.
+    has_rowid = has_rowid && layout_.has_hidden_rowid() &&
+                (writer_.has_tried_all() || table_.keeps_rowids || !has_key(layout_, version));
+    for (size_t i = 0; i < version.size(); ++i) {
+      if (i == columns_.size() ? !has_rowid : columns_[i].is_generated) continue;
+      append_item(names, ",", i == columns_.size() ? TRY(layout_.rowid_name()) : sql_name(columns_[i].name));
+      append_item(values, ",", writer_.value(version[i]));
+    }
     // A row with a key of its own can do with a new rowid.
-    if (may_return && !why.empty() && live_.has_hidden_rowid() && has_key(live_, deleted)) {
-      Row renumbered = deleted;
-      renumbered.back() = Value();
-      why = TRY(insert(renumbered));
-    }
-    if (why.empty()) {
-      ++counts_.restored;
-      return {};
-    }
-    const std::optional<Row> now = TRY(find(deleted));
-    if (!now) return conflict(deleted, why);
-    return differing_column(*now, deleted) ? conflict(deleted, "its key was used again") : already_undone(deleted);
+    const bool may_renumber = has_rowid && has_key(layout_, version) && !table_.keeps_rowids;
+    Result<std::string> why = change("INSERT OR ABORT INTO " + name_ + "(" + names + ") VALUES(" + values + ")");
+    return may_renumber && why.ok() && !why.value().empty() ? insert(version, false) : why;
   }
 
   const TableUndoRequest& request_;
   UndoOutcome& outcome_;
   SqliteConnection& db_ = request_.connection;
-  const TableLayout& live_ = request_.live;
-  const std::vector<Column>& columns_ = live_.columns();
-  const Mistake::Table& mistaken_ = request_.mistake.tables[request_.index];
-  Row appended_;  // the defaults of the columns that were added since
-  Finder by_key_;
-  Finder by_rowid_;
-  SqlStatement insert_;
-  RowPairs pending_;                                      // updated rows that are out of the table
+  UndoWriter& writer_ = request_.writer;
+  Mistake& mistake_ = request_.mistake;
+  Mistake::Table& table_ = request_.table;
+  const TableLayout& layout_ = table_.layout;
+  const std::vector<Column>& columns_ = layout_.columns();
+  const std::string name_ = "main." + sql_name(layout_.name());
+  const bool is_rebuilt_ = table_.is_reshaped && request_.live;
+  const bool is_virtual_ = table_.kind == Mistake::Table::Kind::kRtree;
+  RowPairs pending_;                                      // rows that are out of the table
   std::unordered_map<std::string, std::string> blocked_;  // those that could not be put back, by key, with the reason
   UndoOutcome::Table counts_;
   uint64_t rows_ = 0;
@@ -254,5 +179,9 @@ class TableUndo {
 }  // namespace
 
 Status undo_table(const TableUndoRequest& request, UndoOutcome& outcome) { return TableUndo(request, outcome).run(); }
+
+std::string sql_exists(const std::string& name) {
+  return "EXISTS(SELECT 1 FROM main.sqlite_master WHERE name=" + sql_value(Value::text(name)) + ")";
+}
 
 }  // namespace litefs::rows

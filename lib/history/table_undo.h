@@ -1,29 +1,29 @@
-// Reverses the rows of one table, within a transaction.
+// Gives the wrong rows of one table their wanted versions, within a transaction.
 //
-// An inserted row, or an updated column, must still be as the mistake has left it, and a deleted row's key must be
-// free. No later transaction may have written them (later_writes.h). A row that has its old values again counts as
-// done. Anything else is a conflict, and the row stays as it is.
-// Rows may have swapped unique values. So a row whose old values do not fit yet is taken out, and inserted at the end.
+// A row whose wanted values break a constraint is a conflict, and stays as it is. Rows may have swapped unique values.
+// So a row whose values do not fit yet is taken out, and inserted at the end. If the table lacks columns, all its rows
+// are taken out, and it is created anew.
 //
 // Thread rule: the connection's.
 #pragma once
 
-#include "history/changed_keys.h"
 #include "history/undo.h"
+#include "history/undo_writer.h"
 
 namespace litefs::rows {
 
 struct TableUndoRequest {
   SqliteConnection& connection;
+  UndoWriter& writer;
   Mistake& mistake;
-  size_t index;             // of the mistake's table
-  const TableLayout& live;  // it extends the mistake's layout
-  bool is_created;          // by this undo
+  Mistake::Table& table;
+  const SchemaObject* live;  // null: the table is dropped
   const UndoSettings& settings;
-  ChangedKeys& changed_keys;
 };
 
 // Without `skips_conflicts`, a conflict leaves the table in any state, and the transaction must not commit.
 Status undo_table(const TableUndoRequest& request, UndoOutcome& outcome);
+// The condition that the schema has an object of that name.
+std::string sql_exists(const std::string& name);
 
 }  // namespace litefs::rows

@@ -4,25 +4,16 @@
 
 #include "base/error_cause.h"
 #include "base/text.h"
+#include "base/text_table.h"
 #include "history/shadow.h"
 #include "history/table_undo.h"
+#include "rows/row_text.h"
 
 namespace litefs::rows {
 namespace {
 
 // Short, as a busy application leaves the lock free only for moments.
 constexpr std::chrono::milliseconds kLockPause{1};
-
-// Whether a full-text table has the option content=TABLE.
-bool indexes_content_of(const SchemaObject& search, const std::string& table) {
-  const auto bare = [](const std::string& text) {
-    std::string lower = lower_case(text);
-    std::erase_if(lower, [](char c) { return std::string_view(" \t\r\n'\"`[]").find(c) != std::string_view::npos; });
-    return lower;
-  };
-  const std::string sql = bare(search.sql), option = "content=" + bare(table);
-  return sql.find(option + ",") != sql.npos || sql.find(option + ")") != sql.npos;
-}
 
 class UndoTransaction {
  public:
@@ -31,29 +22,40 @@ class UndoTransaction {
 
   Result<UndoOutcome> run() {
     db_.ignore_triggers_and_foreign_keys();
-    for (const Mistake::Table& table : mistake_.tables) {
-      ChangedKeys& keys = changed_keys_.emplace_back(table.layout);
-      if (settings_.skips_conflicts) TRY(keys.read(mistake_.versions, &table - mistake_.tables.data()));
-    }
     TRY(exec_when_free("BEGIN IMMEDIATE"));
-    is_schema_parsed_ = TRY(db_.load_schema()).empty();
+    const bool checks_parsed = !TRY(db_.load_schema()).empty() && !settings_.script;
     TRY(db_.exec("PRAGMA cache_size=-64000"));
     TRY(settings_.locked());
+    outcome_ = mistake_.found;
     TRY(read_schema());
-    if (!is_schema_parsed_) {
-      for (const Mistake::Table& table : mistake_.tables) TRY(explained(table.layout.name(), check_parsed(table)));
+    for (const auto& [name, table] : mistake_.tables) {
+      if (checks_parsed && table.kind != Kind::kRtree) TRY(explained(name, check_parsed(table)));
     }
+    TRY(writer_.begin());
+    const std::string fingerprint =
+        "SELECT count(*)||' '||total(length(sql)) FROM main.sqlite_master WHERE sql>'' AND "
+        "name NOT GLOB 'sqlite_*'";
+    TRY(writer_.require("(" + fingerprint + ")='" + TRY(db_.value(fingerprint)) + "'"));
     Violations known = TRY(find_violations());
-    for (size_t i = 0; i < mistake_.tables.size(); ++i) TRY(explained(mistake_.tables[i].layout.name(), undo_one(i)));
-    outcome_.is_refused = outcome_.conflict_count != 0 && !settings_.skips_conflicts;
-    if (outcome_.is_refused) return outcome_;
+    // The parts of virtual tables come last, as they follow the rows that are skipped.
+    for (const bool is_part : {false, true}) {
+      for (auto& [name, table] : mistake_.tables) {
+        if (is_part == (table.owner != name) && table.kind != Kind::kMembers) TRY(explained(name, undo_one(table)));
+      }
+    }
+    TRY(set_sequences());
+    if (is_refused()) return outcome_;
     TRY(read_schema());
-    if (!is_schema_parsed_) {
-      for (const UndoOutcome::Table& table : outcome_.tables) TRY(explained(table.name, check_children_parsed(table)));
+    for (const UndoOutcome::Table& table : outcome_.tables) {
+      if (checks_parsed) TRY(explained(table.name, check_children_parsed(table)));
     }
     TRY(check_foreign_keys(known));
-    if (outcome_.is_refused) return outcome_;
-    TRY(rebuild_searches());
+    if (is_refused()) return outcome_;
+    for (const auto& [rowid, object] : schema_.objects) {
+      if (object.is_virtual_table() && object.module().starts_with("fts"))
+        TRY(explained(object.name, rebuild_search(object)));
+    }
+    if (settings_.script) TRY(print(*settings_.script));
     if (!settings_.commits || outcome_.tables.empty()) return outcome_;
     const Status committed = exec_when_free("COMMIT");
     if (!committed.ok() && committed.error().code() != ErrorCode::kIo) return committed.error();
@@ -66,8 +68,20 @@ class UndoTransaction {
   }
 
  private:
+  using Kind = Mistake::Table::Kind;
   // The rows of PRAGMA foreign_key_check, packed, and how often each comes.
   using Violations = std::map<std::string, uint64_t>;
+
+  bool is_refused() {
+    return outcome_.is_refused =
+               !outcome_.unskippable.empty() || (outcome_.conflict_count != 0 && !settings_.skips_conflicts);
+  }
+
+  Status print(std::ostream& out) {
+    for (const UndoOutcome::Conflict& one : outcome_.conflicts)
+      out << printable("-- conflict: " + one.table + ":" + one.key + ": " + one.why) << "\n";
+    return outcome_.tables.empty() ? Status() : writer_.print(out);
+  }
 
   Status exec_when_free(const std::string& sql) {
     for (const auto until = std::chrono::steady_clock::now() + settings_.wait;;) {
@@ -139,27 +153,60 @@ class UndoTransaction {
     return {};
   }
 
-  Status undo_one(size_t index) {
-    const Mistake::Table& table = mistake_.tables[index];
-    const std::string& name = table.layout.name();
-    if (const SchemaObject* const now = schema_.find("table", name)) {
-      const auto live = TRY(TableLayout::of(now->name, now->sql));
-      if (!live->extends(table.layout)) return refuse_table(name, "its columns have changed since");
-      return undo_table({db_, mistake_, index, *live, false, settings_, changed_keys_[index]}, outcome_);
+  // The rows already hold what triggers did. Few drivers can turn triggers off, so a script drops them for a while.
+  Status undo_one(Mistake::Table& table) {
+    if (table.wrong_rows == 0 && !table.is_reshaped && table.dependents.empty()) return {};
+    const SchemaObject* const live = schema_.find("table", table.name);
+    if (!live && !table.is_reshaped) return refuse_table(table.name, "it was dropped or renamed since");
+    if (table.is_reshaped) TRY(note_sequence(table));
+    std::vector<SchemaObject> others;
+    for (const auto& [rowid, object] : schema_.objects) {
+      if (lower_case(object.table) != table.name || object.type == "table" || object.sql.empty()) continue;
+      const bool is_dropped = writer_.keeps_script() && object.type == "trigger";
+      if (is_dropped) TRY(writer_.run("DROP TRIGGER main." + sql_name(object.name), "NOT " + sql_exists(object.name)));
+      if ((is_dropped || table.is_reshaped) && !std::ranges::count(table.dependents, object.name, &SchemaObject::name))
+        others.push_back(object);
     }
-    if (!table.is_dropped) return refuse_table(name, "it was dropped or renamed since");
-    TRY(db_.exec(table.layout.sql()));
-    if (const auto last = mistake_.sequences.find(name); last != mistake_.sequences.end())
-      TRY(query(db_, "INSERT INTO sqlite_sequence VALUES(?, ?)", {Value::text(name), last->second}));
-    TRY(undo_table({db_, mistake_, index, table.layout, true, settings_, changed_keys_[index]}, outcome_));
-    for (const SchemaObject& object : table.dependents) TRY(db_.exec(object.sql));
+    TRY(undo_table({db_, writer_, mistake_, table, live, settings_}, outcome_));
+    others.insert(others.end(), table.dependents.begin(), table.dependents.end());
+    for (const SchemaObject& object : others) {
+      const Status created = writer_.run(object.sql, sql_exists(object.name));
+      if (created.ok()) continue;
+      return created.error().code() == ErrorCode::kExists ? refuse_table(table.name, created.error().message())
+                                                          : created;
+    }
     return {};
   }
 
-  bool is_concerned(const std::string& name) const {
-    return std::ranges::any_of(mistake_.tables, [&](const Mistake::Table& table) {
-      return lower_case(table.layout.name()) == lower_case(name);
-    });
+  // DROP TABLE forgets it.
+  Status note_sequence(const Mistake::Table& table) {
+    if (!schema_.find("table", "sqlite_sequence")) return {};
+    for (const Row& row : TRY(query(db_, "SELECT * FROM sqlite_sequence")))
+      if (row[0].bytes == table.layout.name()) mistake_.sequences.emplace(row[0].bytes, row[1].number);
+    return {};
+  }
+
+  // A row that was skipped may have a higher id than the wanted value.
+  Status set_sequences() {
+    TRY(read_schema());
+    for (const auto& [name, wanted] : mistake_.sequences) {
+      if (!schema_.find("table", name) || !schema_.find("table", "sqlite_sequence")) continue;
+      const std::string table = sql_value(Value::text(name)), own = " FROM main.sqlite_sequence WHERE name=" + table;
+      const std::string value =
+          "(SELECT max(ifnull(max(_rowid_),0)," + std::to_string(wanted) + ") FROM main." + sql_name(name) + ")";
+      const std::string is_right = "(SELECT ifnull(max(seq),0)" + own + ")=" + value;
+      if (writer_.has_tried_all() && TRY(db_.value("SELECT " + is_right)) == "1") continue;
+      const std::string known = std::to_string(std::max(wanted, TRY(query(db_, "SELECT max(seq)" + own))[0][0].number));
+      TRY(writer_.run("DELETE" + own + " AND seq<=" + known, "NOT EXISTS(SELECT 1" + own + ")"));
+      TRY(writer_.run("REPLACE INTO main.sqlite_sequence SELECT " + table + "," + value + " WHERE " + value, is_right));
+      if (outcome_.tables.empty()) outcome_.tables.push_back({.name = "sqlite_sequence", .reverted = 1});
+    }
+    return {};
+  }
+
+  bool is_concerned(const std::string& name) const { return mistake_.tables.contains(lower_case(name)); }
+  bool has_changed(const std::string& name) const {
+    return std::ranges::any_of(outcome_.tables, [&](const auto& table) { return lower_case(table.name) == name; });
   }
 
   // In the mistake's tables, and in those that refer to them.
@@ -173,6 +220,7 @@ class UndoTransaction {
       Result<SqlStatement> check = SqlStatement::prepare(db_, "PRAGMA foreign_key_check=" + sql_name(object.name));
       // A foreign key that names no unique key cannot be enforced by the application either.
       if (!check.ok() && check.error().cause() == ErrorCause::kSqlError) continue;
+      checked_.insert(object.name);
       TRY(TRY(check).run({}, [&](Row& row) {
         ++found[pack_row(row)];
         return Status();
@@ -182,35 +230,71 @@ class UndoTransaction {
   }
 
   Status check_foreign_keys(Violations& known) {
-    for (const auto& [packed, count] : TRY(find_violations())) {
+    const Violations found = TRY(find_violations());
+    for (const auto& [packed, count] : writer_.has_tried_all() ? found : known) {
       if (count <= known[packed]) continue;
       const Row row = unpack_row(packed);
       const std::string which = row[1].is_null() ? "a row" : "the row with the rowid " + std::to_string(row[1].number);
-      outcome_.add({row[0].bytes, "", which + " would refer to a missing row of " + row[2].bytes});
-      outcome_.is_refused = outcome_.breaks_foreign_key = true;
+      outcome_.add({row[0].bytes, "", which + " would refer to a missing row of " + row[2].bytes}, "a foreign key");
+    }
+    for (const std::string& table : checked_) {
+      uint64_t allowed = 0;
+      for (const auto& [packed, count] : known) allowed += unpack_row(packed)[0].bytes == table ? count : 0;
+      TRY(writer_.require("(SELECT count(*) FROM pragma_foreign_key_check(" + sql_value(Value::text(table)) +
+                          "))<=" + std::to_string(allowed)));
     }
     return {};
   }
 
-  Status rebuild_searches() {
-    for (const auto& entry : schema_.objects) {
-      const SchemaObject& search = entry.second;
-      if (!search.is_virtual_table() || !search.module().starts_with("fts")) continue;
-      const auto feeds_it = [&](const UndoOutcome::Table& table) { return indexes_content_of(search, table.name); };
-      if (!mistake_.searches.contains(search.name) && std::ranges::none_of(outcome_.tables, feeds_it)) continue;
-      if (indexes_content_of(search, "")) return refuse_table(search.name, "it is a search index without its content");
-      const std::string name = sql_name(search.name);
-      TRY(explained(search.name, db_.exec(("INSERT INTO " + name).append("(" + name + ") VALUES('rebuild')"))));
+  // An external-content index may leave rows out, but 'rebuild' takes all. Its `_docsize` has the rowids that it had.
+  Status rebuild_search(const SchemaObject& search) {
+    const std::string name = lower_case(search.name), quoted = sql_name(search.name), sizes = name + "_docsize";
+    const std::string rebuild = "INSERT INTO main." + quoted + "(" + quoted + ") VALUES('rebuild')";
+    const std::optional<std::string> content = external_content(search);
+    if (!content && has_changed(name + "_content")) return writer_.run(rebuild, UndoWriter::kSomeChange);
+    const auto members = mistake_.tables.find(sizes);
+    const bool has_wrong_members = members != mistake_.tables.end() && members->second.wrong_rows != 0;
+    const bool is_stale = mistake_.virtual_tables.contains(name) && !outcome_.tables.empty();
+    if (content.value_or("").empty() || !(has_wrong_members || is_stale || has_changed(*content))) return {};
+    if (!schema_.find("table", sizes)) {
+      if (has_all_rows(name)) return writer_.run(rebuild, UndoWriter::kSomeChange);
+      return refuse_table(search.name, "it may leave rows out, and stores no sizes that tell which");
     }
-    return {};
+    const std::string kept = "temp.litefs_indexed", indexed = "SELECT rowid FROM main." + sql_name(sizes);
+    TRY(writer_.run("CREATE TABLE " + kept + "(id INTEGER PRIMARY KEY)", "1"));
+    TRY(writer_.run("REPLACE INTO " + kept + " " + indexed,
+                    "NOT EXISTS(" + indexed + " EXCEPT SELECT * FROM " + kept + ")"));
+    UndoOutcome::Table counts{search.name};
+    const auto set_member = [&](const std::string& key, const Row& wanted, const Row& live) -> Status {
+      if (!mistake_.obstacle(members->second, key, wanted, live).empty()) return {};
+      ++(live.empty() ? counts.restored : counts.removed);
+      return writer_.change_row(live.empty() ? "INSERT INTO " + kept + " VALUES(" + writer_.value(wanted[0]) + ")"
+                                             : "DELETE FROM " + kept + " WHERE id=" + writer_.value(live[0]));
+    };
+    if (has_wrong_members) TRY(mistake_.for_each(members->second, set_member));
+    if (outcome_.tables.empty() && counts.restored + counts.removed != 0) outcome_.tables.push_back(counts);
+    TRY(writer_.run(rebuild, UndoWriter::kSomeChange));
+    const std::string others = indexed + " EXCEPT SELECT * FROM " + kept;
+    TRY(writer_.run("DELETE FROM main." + quoted + " WHERE rowid IN (" + others + ")", "NOT EXISTS(" + others + ")"));
+    return writer_.run("DROP TABLE " + kept, "1");
+  }
+
+  // Whether triggers fill the index, and have no condition. One link is that of the option `content`.
+  bool has_all_rows(const std::string& search) const {
+    size_t links = 0;
+    for (const Upkeep& one : mistake_.upkeep) {
+      if (one.target == search && (!one.follows_rowid || one.is_conditional)) return false;
+      if (one.target == search) ++links;
+    }
+    return links > 1;
   }
 
   SqliteConnection& db_;
   Mistake& mistake_;
   const UndoSettings& settings_;
-  std::vector<ChangedKeys> changed_keys_;  // of each table
+  UndoWriter writer_{db_, settings_.script != nullptr};
   Schema schema_;
-  bool is_schema_parsed_ = true;
+  std::set<std::string> checked_;  // the tables whose foreign keys are checked
   UndoOutcome outcome_;
 };
 
@@ -220,14 +304,13 @@ Result<UndoOutcome> undo_mistake(SqliteConnection& connection, Mistake& mistake,
   return UndoTransaction(connection, mistake, settings).run();
 }
 
-Result<UndoOutcome> try_undo(const PastRange& range, Mistake& mistake, bool skips_conflicts) {
-  mistake.later->end_reading();
+Result<UndoOutcome> try_undo(const PastRange& range, Mistake& mistake, UndoSettings settings) {
   const std::string path = range.scratch_dir + "/trial.db";
   const std::shared_ptr<PastDatabase> newest = TRY(range.reader.open(range.name, {}, range.progress));
   TRY(restore_scratch_copy(*newest, *TRY(range.files.open(path, OpenMode::kCreateNew)), range.progress));
   const auto copy = TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadWrite));
-  const auto go_on = [&](std::chrono::milliseconds) { return range.progress(0, 0); };
-  return undo_mistake(*copy, mistake, {.skips_conflicts = skips_conflicts, .pause = go_on});
+  settings.pause = [&](std::chrono::milliseconds) { return range.progress(0, 0); };
+  return undo_mistake(*copy, mistake, settings);
 }
 
 }  // namespace litefs::rows

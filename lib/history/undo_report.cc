@@ -17,7 +17,7 @@ std::string counted(uint64_t count, const std::string& noun) {
 }
 
 std::string table_line(const UndoOutcome::Table& table, bool is_done) {
-  std::string parts = !table.is_created ? "" : is_done ? "created the table" : "create the table";
+  std::string parts = table.is_created ? "put back its definition" : "";
   if (table.restored != 0) append_item(parts, ", ", "put back " + counted(table.restored, "deleted row"));
   if (table.reverted != 0) append_item(parts, ", ", "set back " + counted(table.reverted, "updated row"));
   if (table.removed != 0)
@@ -34,7 +34,7 @@ std::string UndoReport::text() const {
     out += "left alone, as later writes have given the same result: " + counted(outcome.already_undone, "row") +
            ", such as";
     for (const std::string& row : outcome.undone_examples) out += " " + printable(row);
-    out += "\n  unless that was an undo, check them: a counter can return to its old value by chance\n";
+    out += "\n  unless that was an undo, check them: an application's counter can return to its old value by chance\n";
   }
   for (size_t i = 0; i < std::min(outcome.conflicts.size(), kConflictsShownMax); ++i) {
     const UndoOutcome::Conflict& one = outcome.conflicts[i];
@@ -44,9 +44,11 @@ std::string UndoReport::text() const {
   if (outcome.conflict_count > kConflictsShownMax) out += ", which -json lists";
   if (outcome.is_refused) {
     return out + "; nothing was changed. " +
-           (outcome.breaks_foreign_key ? "Undo the other table's change first or with it"
-                                       : "-skip-conflicts undoes the rest") +
-           ", or -sql prints the statements for a repair by hand\n";
+           (outcome.unskippable.empty()
+                ? "-skip-conflicts keeps these later writes, and undoes the rest\n"
+                : printable("Skipping them would spoil " + outcome.unskippable) +
+                      ". Undo the later transactions with it, or write the old rows, which 'litefs diff' shows, "
+                      "through the application\n");
   }
   if (outcome.tables.empty()) return out + "; there is nothing to change\n";
   if (is_trial) return out + "; nothing was changed yet, -apply does it\n";

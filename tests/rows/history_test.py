@@ -1,6 +1,7 @@
 """`litefs history` and `litefs diff`. sqldiff judges the SQL."""
 
 import contextlib
+import os
 import sqlite3
 import struct
 import subprocess
@@ -36,6 +37,12 @@ class History(PastCase):
         self.assertIn("no table order ", self.ask("history", "-table", "order", code=1))
         self.assertIn("does not have transaction", self.ask("history", "-until", "fff", code=1))
         self.assertIn("behind the range", self.ask("history", "-since", "fff", code=1))
+        self.assertEqual(self.lines("history", "-since", "1000000000"), every)
+        self.assertIn("write '1d ago'", self.ask("history", "-since", "1d", code=1))
+        file = self.primary.mount / "app.db"
+        for path in file, os.path.relpath(file, self.primary.directory):
+            self.assertEqual(self.primary.output("history", path, "-json").count("position"), len(every))
+        self.assertIn("not in the node's directory", self.primary.litefs("history", self.top / "app.db").stderr)
         self.primary.stop()
         self.assertEqual(self.lines("history", "-from", self.url), every)
 

@@ -158,6 +158,13 @@ class Rows(SchemaCase):
         self.assertEqual(self.application("", "SELECT * FROM v UNION ALL SELECT x FROM w"), ["aa,b", "2"])
         self.assertEqual(self.application("", "PRAGMA integrity_check"), ["ok"])
 
+    def test_a_virtual_table_of_a_module_that_litefs_may_lack_returns(self):
+        self.commit(TABLE + """CREATE VIRTUAL TABLE g USING geopoly(x);
+                    INSERT INTO g VALUES(geopoly_regular(0, 0, 1, 5), 7)""")
+        self.ask("undo", self.commit("DELETE FROM g"), "-apply")
+        self.assertEqual(self.application("", "SELECT x FROM g WHERE geopoly_within(_shape, geopoly_regular(0,0,9,4))"),
+                         ["7"])
+
     def test_an_undo_passes_over_no_unparsed_index_or_foreign_key(self):
         self.commit(TABLE + """CREATE TABLE indexed_rows(x); CREATE INDEX i ON indexed_rows(x);
                     CREATE TABLE u(x PRIMARY KEY REFERENCES t); CREATE TABLE child(x REFERENCES u)""")

@@ -20,58 +20,41 @@ CREATE TRIGGER added AFTER INSERT ON orders BEGIN INSERT INTO audit VALUES(new.i
 {numbers(4)} INSERT INTO orders SELECT i, 'note ' || i, i FROM n; INSERT INTO items SELECT id FROM orders"""
 
 
-def has_met(old, new, states):
-    """Whether a later transaction has written a row, in a column that the mistake has changed. A state is its rowid
-    and its columns."""
-    return any(not (old and new and one and other and one[0] == other[0])
-               or any(a != b and c != d for a, b, c, d in zip(old, new, one[1:], other[1:]))
-               for one, other in itertools.pairwise(states) if one != other)
+def search(name, kind, options, remove, condition="1"):
+    """An index of the titles of posts, with its triggers."""
+    add = f"INSERT INTO {name}(rowid, title) SELECT new.id, new.title WHERE {condition.replace('@', 'new')};"
+    remove = f"{remove.replace('#', name)} {condition.replace('@', 'old')};"
+    return f"""CREATE VIRTUAL TABLE {name} USING {kind}(title{options});
+        CREATE TRIGGER {name}1 AFTER INSERT ON post BEGIN {add} END;
+        CREATE TRIGGER {name}2 BEFORE DELETE ON post BEGIN {remove} END;
+        CREATE TRIGGER {name}3 BEFORE UPDATE OF title, shown ON post BEGIN {remove} END;
+        CREATE TRIGGER {name}4 AFTER UPDATE OF title, shown ON post BEGIN {add} END;"""
 
 
-def columns_of(state):
-    return {key: row[1:] for key, row in state.items()}
+BY_ROWID = "DELETE FROM # WHERE rowid=old.id AND"
+BY_VALUES = "INSERT INTO #(#, rowid, title) SELECT 'delete', old.id, old.title WHERE"
+SEARCHES = {"own3": ("fts3", "", BY_ROWID), "own5": ("fts5", "", BY_ROWID),
+            "part4": ("fts4", ", content=post", BY_ROWID, "@.shown"),
+            "part5": ("fts5", ", content='post', content_rowid='id'", BY_VALUES, "@.shown"),
+            "all5": ("fts5", ", content='post', content_rowid='id'", BY_VALUES)}
+KEYED = {"a": "(k INTEGER PRIMARY KEY, x, y)", "b": "(k PRIMARY KEY, x, y)", "c": "(k PRIMARY KEY, x, y) WITHOUT ROWID"}
+VOTES = """CREATE TABLE post(id INTEGER PRIMARY KEY AUTOINCREMENT, title, price, shown DEFAULT 1, votes DEFAULT 0,
+                             updated_at);
+CREATE TABLE vote(id INTEGER PRIMARY KEY, post REFERENCES post ON DELETE CASCADE, weight);
+CREATE TRIGGER v1 AFTER INSERT ON vote BEGIN UPDATE post SET votes = votes + new.weight WHERE id = new.post; END;
+CREATE TRIGGER v2 AFTER DELETE ON vote BEGIN UPDATE "post" SET [votes] = votes - old.weight WHERE id = old.post; END;
+CREATE TRIGGER v3 AFTER UPDATE ON vote BEGIN UPDATE post SET votes = votes - old.weight WHERE id = old.post;
+                                             UPDATE post SET votes = votes + new.weight WHERE id = new.post; END;"""
+BLOG = (VOTES + "".join(search(name, *how) for name, how in SEARCHES.items())
+        + "".join(f"CREATE TABLE {name}{kind};" for name, kind in KEYED.items())
+        + "CREATE VIRTUAL TABLE box USING rtree(id, low, high, +label); CREATE TABLE clock AS SELECT 0 AS n")
+POSTS = "INSERT INTO post(id, title) VALUES(1, 'word'), (2, 'word'); INSERT INTO vote VALUES(1, 1, 1), (2, 1, 1)"
 
 
-def tied_keys(before, after, table):
-    """Sets of keys between which the mistake may have moved rows, as changed_keys.h says. Only t1 hides its rowid."""
-    mark = slice(1) if table == "t1" else slice(2, None)
-    old, new = ({key: row[mark] for key, row in one.items() if key[0] == table
-                 and all(row[part] != other.get(key, ())[part] for part in (mark, slice(1, None)))}
-                for one, other in ((before, after), (after, before)))
-    deleted, inserted = old.keys() - new.keys(), new.keys() - old.keys()
-    if table != "t1" and not (deleted and inserted):
-        return []
-    moves = {a: b for a in old for b in new if old[a] == new[b] and [*old.values(), *new.values()].count(old[a]) == 2}
-    ends = deleted
-    for _ in moves:
-        ends = {moves.get(key, key) for key in ends}
-    rest = (old.keys() - moves.keys()) | (new.keys() - moves.values())
-    return [*map(set, moves.items()), *[rest] * (len(old) == len(new) and ends != inserted)]
-
-
-def undone(skips, first, *later):
-    """The model, on rows by their keys: the rows after an undo, and the keys that are in conflict."""
-    before, after, now = map(columns_of, (first, later[0], later[-1]))
-    rows, conflicts = dict(now), set()
-    for key in {*before, *after}:
-        old, new, live = before.get(key), after.get(key), now.get(key)
-        if old == new or live == old:
-            continue
-        if live == new:
-            rows[key] = old
-        elif old and new and live and all(a == b or c in (a, b) for a, b, c in zip(old, new, live)):
-            rows[key] = tuple(c if a == b else a for a, b, c in zip(old, new, live))
-        else:
-            conflicts.add(key)
-        if rows.get(key) != live and has_met(old, new, [state.get(key) for state in later]):
-            rows[key] = live
-            conflicts.add(key)
-    ties, stuck = [keys for n in range(3) for keys in tied_keys(first, later[0], f"t{n}")] * skips, set(conflicts)
-    for _ in ties:
-        stuck.update(*(keys for keys in ties if keys & stuck))
-    conflicts |= {key for key in stuck if rows.get(key) != now.get(key)}
-    rows |= {key: now.get(key) for key in conflicts}
-    return {key: row for key, row in rows.items() if row}, conflicts
+def content_of(db):
+    queries = [f"SELECT * FROM {name}" for name in ("post", "vote", "box", "sqlite_sequence", *KEYED)]
+    queries += [f"SELECT rowid, {n} FROM {name} WHERE {name} MATCH 'w{n}'" for name in SEARCHES for n in range(3)]
+    return {query: set(db.execute(query)) for query in [*queries, "SELECT name, sql FROM sqlite_schema"]}
 
 
 def has_opened(process, name):
@@ -89,6 +72,20 @@ class Undo(PastCase):
         text = self.ask("undo", *words, "-apply", code=1)
         self.assertEqual(self.txid(), before)
         return text
+
+    def copy(self):
+        copy = self.enterContext(contextlib.closing(sqlite3.connect(":memory:", isolation_level=None)))
+        self.db.backup(copy)
+        copy.execute("PRAGMA foreign_keys=ON")
+        return copy
+
+    def undo_both_ways(self, *words, code=0):
+        """Returns a copy on which the printed SQL has run."""
+        copy = self.copy()
+        copy.executescript(self.ask("undo", *words, "-sql"))
+        self.ask("undo", *words, "-apply", "-skip-conflicts", code=code)
+        self.assertEqual(sorted(copy.iterdump()), self.dump())
+        return copy
 
     @contextlib.contextmanager
     def overtaken_undo(self, mistake, code, text):
@@ -125,27 +122,28 @@ class Undo(PastCase):
         self.primary.kill()
 
     def test_a_changed_key_is_set_back_or_skipped_as_a_whole(self):
-        kinds = {"a": "(k INTEGER PRIMARY KEY, x)", "b": "(k PRIMARY KEY, x)", "c": "(k PRIMARY KEY, x) WITHOUT ROWID"}
-        self.begin(";".join(f"CREATE TABLE {name}{kind}" for name, kind in kinds.items()))
+        self.begin(";".join(f"CREATE TABLE {name}{kind}" for name, kind in KEYED.items()))
 
         def on_all(script):
-            return self.commit(";".join(script.replace("@", name) for name in kinds))
+            return self.commit(";".join(script.replace("@", name) for name in KEYED))
 
         for change, later, rows in (
-                ("k=k+10", "INSERT INTO @ VALUES(1, 'n'); UPDATE @ SET x='l' WHERE k=12", "1n 3r 11p 12l"),
-                ("k=k-1", "UPDATE @ SET x='l' WHERE k=1", "0p 1l 2r"),
-                ("k=11, x='w' WHERE k=1", "INSERT INTO @ VALUES(1, 'n')", "1n 2q 3r 11w")):
-            on_all("DELETE FROM @; INSERT INTO @ VALUES(1, 'p'), (2, 'q'), (3, 'r')")
+                ("k=k+10", "INSERT INTO @ VALUES(1, 'n', 0); UPDATE @ SET x='l' WHERE k=12", "1n 3r 11p 12l"),
+                ("k=k-1", "UPDATE @ SET y=1 WHERE k=1", "0p 1q 2r"),
+                ("k=k+10", "DELETE FROM @ WHERE k=12", "1p 3r"),
+                ("k=9 WHERE k=3; DELETE FROM @ WHERE k=2; UPDATE @ SET k=2 WHERE k=9", "UPDATE @ SET y=1",
+                 "1p 2r"),
+                ("k=-k; UPDATE @ SET k=4+k", "UPDATE @ SET y=1 WHERE k=1", "1r 2q 3p"),
+                ("k=11, x='w' WHERE k=1", "INSERT INTO @ VALUES(1, 'n', 0)", "1n 2q 3r 11w")):
+            on_all("DELETE FROM @; INSERT INTO @(k, x) VALUES(1, 'p'), (2, 'q'), (3, 'r')")
             mistake = on_all(f"UPDATE @ SET {change}")
             on_all(later)
-            script = self.ask("undo", mistake, "-sql")
-            with contextlib.closing(sqlite3.connect(":memory:")) as copy:
-                self.db.backup(copy)
-                copy.executescript(script)
-                said = self.ask("undo", mistake, "-apply", "-skip-conflicts", code=3)
-                for db, name in itertools.product((self.db, copy), kinds):
-                    self.assertEqual(" ".join(f"{k}{x}" for k, x in db.execute(f"SELECT * FROM {name} ORDER BY k")),
-                                     rows, said + script)
+            self.undo_both_ways(mistake, code=3)
+            for name in KEYED:
+                self.assertEqual(" ".join(k for k, in self.select(f"SELECT k || x FROM {name} ORDER BY k")), rows)
+        on_all("DELETE FROM @; INSERT INTO @(k, x) VALUES(1, 'p'), (2, 'q')")
+        first, _, second = map(on_all, ("UPDATE @ SET k=0 WHERE k=1", "UPDATE @ SET y=1", "UPDATE @ SET k=1 WHERE k=2"))
+        self.assertIn("nothing to change", self.ask("undo", second, first, "-apply", "-skip-conflicts", code=3))
 
     def test_a_deletion_is_tried_undone_repeated_and_taken_back(self):
         self.begin(SHOP)
@@ -181,11 +179,11 @@ class Undo(PastCase):
         self.begin("CREATE TABLE users(id INTEGER PRIMARY KEY, name, on_); INSERT INTO users VALUES(1, 'old', 0); "
                    "CREATE TABLE notes(of REFERENCES Users(ID) ON DELETE CASCADE); INSERT INTO notes VALUES(1)")
         update, deletion = self.commit("UPDATE users SET on_=1"), self.commit("DELETE FROM users")
-        later = self.commit("INSERT INTO users VALUES(NULL, 'new', 1)")
-        self.assertIn(f"users:1: transaction {later} has written it", self.refused(update))
+        self.commit("INSERT INTO users VALUES(NULL, 'new', 1)")
+        self.assertIn(f"users:1: transaction {deletion} has deleted it", self.refused(update))
         self.assertIn("parent users:1 is another row", self.ask("undo", deletion, "-apply", "-skip-conflicts", code=3))
-        self.db.executescript(self.ask("undo", deletion, "-sql"))
-        self.assertEqual(self.txid(), later)
+        self.assertRegex(self.ask("undo", deletion, "-sql"), r"^(-- conflict: .*\n)+$")
+        self.assertEqual(self.select("SELECT * FROM users, notes"), [])
 
     def test_a_dropped_table_returns_whole_and_other_changes_of_the_schema_are_refused(self):
         self.begin(SHOP + "; DELETE FROM orders WHERE id=4")
@@ -194,25 +192,88 @@ class Undo(PastCase):
         for _ in range(2):
             self.ask("undo", mistake, "-apply")
             self.assertEqual(self.dump(), whole)
-        mistake = self.commit("ALTER TABLE items DROP twice; DELETE FROM audit")
+        mistake = self.commit("ALTER TABLE items RENAME twice TO other; DELETE FROM audit")
         self.assertIn("items cannot be undone", self.refused(mistake))
         self.assertIn("audit: put back 4", self.ask("undo", mistake, "-apply", "-table", "audit"))
         mistake = self.commit("DELETE FROM audit")
         self.commit("ALTER TABLE audit RENAME TO old; CREATE TABLE audit(id)")
         self.assertIn("renamed to old", self.refused(mistake))
 
-    def test_search_indexes_are_rebuilt_or_refused(self):
-        self.begin(SHOP + """; CREATE VIRTUAL TABLE own USING fts5(x); INSERT INTO own VALUES('old word');
-            CREATE VIRTUAL TABLE outer_ USING fts5(note, content='orders');
-            INSERT INTO outer_(outer_) VALUES('rebuild');
-            CREATE VIRTUAL TABLE bare USING fts5(x, content=''); CREATE VIRTUAL TABLE box USING rtree(id, a, b)""")
-        mistake = self.commit("DELETE FROM own; DELETE FROM outer_; DELETE FROM orders")
-        self.commit("INSERT INTO own(rowid, x) VALUES(2, 'new word')")
-        self.ask("undo", mistake, "-apply", "-table", "orders", "-table", "own")
-        self.assertEqual(self.select("SELECT count(*) FROM own('word') UNION ALL SELECT count(*) FROM outer_('note')"),
-                         [(2,), (4,)])
-        self.assertIn("without its content", self.refused(self.commit("INSERT INTO bare VALUES('x')")))
-        self.assertIn("box cannot be undone", self.refused(self.commit("INSERT INTO box VALUES(1, 2, 3)")))
+    def test_a_dropped_column_returns_with_its_definition_and_beside_later_writes(self):
+        self.begin("""CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, name,
+                                     phone TEXT NOT NULL DEFAULT 0 CHECK(phone <> ''), mail); CREATE TABLE log(id);
+            CREATE INDEX by_phone ON t(phone); CREATE INDEX by_name ON t(name); CREATE TABLE child(of REFERENCES t);
+            CREATE TRIGGER added AFTER INSERT ON t BEGIN INSERT INTO log VALUES(new.id); END;
+            INSERT INTO t VALUES(1, 'a', 11, 'm'), (2, 'b', 22, NULL), (3, 'c', 33, NULL); INSERT INTO child VALUES(1);
+            DELETE FROM t WHERE id=3""")
+        for drop, repair in (("DROP INDEX by_phone; ALTER TABLE t DROP phone", ""),
+                             ("ALTER TABLE t DROP mail", "ALTER TABLE t ADD mail")):
+            judge, mistake = self.copy(), self.commit(drop)
+            later = "INSERT INTO t(name) VALUES('later'); UPDATE t SET name=name || '2'"
+            judge.executescript(later)
+            self.commit(f"{later}; {repair}")
+            self.undo_both_ways(mistake)
+            self.assertEqual(self.dump(), sorted(judge.iterdump()))
+            self.assertIn("nothing to change", self.ask("undo", mistake, "-apply"))
+
+    def test_a_later_edit_keeps_only_its_own_columns(self):
+        for key in "PRIMARY KEY", "":
+            self.url += "2"
+            self.begin(f"CREATE TABLE t(k {key}, name, price, updated_at); "
+                       f"{numbers(3)} INSERT INTO t SELECT i, 'old', 5, '2026-01-01' FROM n")
+            mistake = self.commit("UPDATE t SET name='x', price=0, updated_at='2026-01-02'")
+            self.commit("UPDATE t SET updated_at='2026-01-03' WHERE k<3")
+            self.assertIn("no conflicts", self.ask("undo", mistake))
+            self.commit("UPDATE t SET name='new' WHERE k=1")
+            self.assertIn("has written its column name", self.refused(mistake))
+            self.undo_both_ways(mistake, code=3)
+            self.assertEqual(self.select("SELECT name, price, updated_at FROM t"),
+                             [("new", 5, "2026-01-03"), ("old", 5, "2026-01-03"), ("old", 5, "2026-01-01")])
+
+    def test_a_counter_moves_with_later_writes_and_is_never_guessed(self):
+        self.begin(VOTES + POSTS + "; CREATE TABLE top(weight); INSERT INTO top VALUES(1)")
+        mistake = self.commit("DELETE FROM vote")
+        self.commit("INSERT INTO vote VALUES(3, 1, 2)")
+        self.assertIn("both or none", self.refused(mistake, "-table", "vote"))
+        for _ in range(2):
+            self.undo_both_ways(mistake)
+            self.assertEqual(self.select("SELECT votes FROM post"), [(4,), (0,)])
+        self.commit("CREATE TRIGGER v4 AFTER INSERT ON vote BEGIN UPDATE top SET weight=max(weight, new.weight); END")
+        for wrong, later, spoiled in (("DELETE FROM vote WHERE id=3", "UPDATE post SET votes=7", "post.votes"),
+                                      ("INSERT INTO vote VALUES(3, 1, 9)", "INSERT INTO vote VALUES(4, 1, 5)", "top")):
+            mistake = self.commit(wrong)
+            self.commit(later)
+            self.assertIn(f"would spoil {spoiled}", self.refused(mistake, "-skip-conflicts"))
+            self.assertIn(f"would spoil {spoiled}", self.ask("undo", mistake, "-sql", code=1))
+        mistake = self.commit("DROP TRIGGER v1; DROP TRIGGER v2; DROP TRIGGER v3; DROP TRIGGER v4; "
+                              "ALTER TABLE vote DROP weight")
+        self.commit("DELETE FROM vote WHERE id=1")
+        self.assertIn("without its triggers", self.refused(mistake, "-skip-conflicts"))
+
+    def test_a_script_that_meets_newer_rows_commits_nothing_in_a_shell_that_goes_on(self):
+        self.begin(VOTES + POSTS)
+        script = self.ask("undo", self.commit("DELETE FROM vote"), "-sql")
+        for later in "INSERT INTO vote VALUES(2, 2, 1)", "DELETE FROM vote; UPDATE post SET votes=1":
+            self.commit(later)
+            before = self.dump()
+            done = subprocess.run(["sqlite3", self.primary.mount / "app.db"], input=script, text=True,
+                                  capture_output=True)
+            self.assertIn("has changed since", done.stderr)
+            self.assertEqual(self.dump(), before)
+
+    def test_an_index_without_content_returns_only_if_it_was_not_written_since(self):
+        self.begin(VOTES + search("bare", "fts5", ", content=''", BY_VALUES) + POSTS)
+        mistake, query = self.commit("DELETE FROM post"), "SELECT rowid FROM bare('word')"
+        self.assertEqual(self.select(query), [])
+        self.db.executescript(self.ask("undo", mistake, "-sql"))
+        self.assertEqual(self.select(query), [(1,), (2,)])
+        self.commit("INSERT INTO post(title) VALUES('word')")
+        self.assertIn("nothing to change", self.ask("undo", mistake, "-apply"))
+        self.ask("undo", self.commit("UPDATE post SET title='wrong'"), "-apply", "-table", "post")
+        self.assertEqual(self.select(query), [(1,), (2,), (3,)])
+        mistake = self.commit("DELETE FROM post WHERE id=2")
+        self.commit("INSERT INTO post(title) VALUES('word')")
+        self.assertIn("bare cannot be undone", self.refused(mistake, "-table", "post"))
 
     def test_the_sql_serves_an_application_with_its_own_function_and_keeps_a_later_write(self):
         self.begin("CREATE TABLE t(k PRIMARY KEY, x); INSERT INTO t VALUES(1, 'a'), (2, 'b'), (3, 'c')")
@@ -253,31 +314,80 @@ class Undo(PastCase):
             for node in nodes:
                 node.until_rows(rows)
 
-    def test_a_mistake_between_random_transactions_is_undone_as_the_model_says(self):
-        self.begin("CREATE TABLE t0(k INTEGER PRIMARY KEY, a, b); CREATE TABLE t1(k TEXT PRIMARY KEY, a, b); "
-                   "CREATE TABLE t2(k PRIMARY KEY, a, b) WITHOUT ROWID; CREATE TABLE clock AS SELECT 0 AS n")
-        below = self.dice.randrange
+    def random_mistake(self, fresh):
+        pick, below = self.dice.choice, self.dice.randrange
+        some, keyed = f"%{2 + below(3)}={below(2)}", pick([*KEYED])
+        return pick([f"UPDATE post SET price=-{fresh}, updated_at={10 ** 9 + fresh}",
+                     f"UPDATE post SET title='w{below(3)} {fresh}' WHERE id{some}",
+                     f"UPDATE post SET shown=1-shown WHERE id{some}", f"DELETE FROM post WHERE id{some}",
+                     f"INSERT INTO post(id, title) VALUES({fresh + 10 ** 6}, 'w0')", f"DELETE FROM vote WHERE id{some}",
+                     f"UPDATE vote SET weight=weight+1 WHERE id{some}",
+                     f"INSERT INTO vote SELECT {fresh}, id, 1 FROM post LIMIT 1",
+                     f"UPDATE OR IGNORE {keyed} SET k=k-{pick([1, 1000])} WHERE k{some}",
+                     f"UPDATE {keyed} SET y=-{fresh}", f"DELETE FROM {keyed} WHERE k{some}",
+                     f"DELETE FROM box WHERE id{some}", f"UPDATE box SET low=low-1 WHERE id{some}",
+                     f"UPDATE box SET label=-{fresh} WHERE id{some}"])
 
-        def rows():
-            return {(f"t{n}", str(row[1])): row for n, rowid in enumerate(["rowid", "rowid", 0])
-                    for row in self.select(f"SELECT {rowid}, * FROM t{n}")}
+    def random_write(self, fresh):
+        """It changes one row that is there, so it means the same where the mistake never ran."""
+        pick, keyed = self.dice.choice, self.dice.choice([*KEYED])
+        post, vote, box, row = (pick(self.select(f"SELECT {column} FROM {name} ORDER BY 1") or [(0,)])[0] for
+                                column, name in (("id", "post"), ("id", "vote"), ("id", "box"), ("x", keyed)))
+        hidden = int(not self.select(f"SELECT 1 FROM post WHERE id={post} AND shown"))
+        edit = f"UPDATE post SET updated_at={10 ** 9 + fresh},"
+        return pick([f"{edit} title='w{fresh % 3} {fresh}' WHERE id={post}", f"{edit} price={fresh} WHERE id={post}",
+                     f"{edit} shown={hidden} WHERE id={post}", f"DELETE FROM post WHERE id={post}",
+                     f"INSERT INTO post(id, title) VALUES({fresh}, 'w1')", f"DELETE FROM vote WHERE id={vote}",
+                     *[f"INSERT INTO vote SELECT {fresh}, id, 1 FROM post WHERE id={post}"] * 3,
+                     f"UPDATE {keyed} SET y={fresh} WHERE x={row}", f"DELETE FROM {keyed} WHERE x={row}",
+                     f"INSERT INTO {keyed} VALUES({fresh}, {fresh}, 0)", f"INSERT INTO box VALUES({fresh}, 0.1, 9, 0)",
+                     f"UPDATE box SET high={fresh}, label={fresh} WHERE id={box}"])
 
-        def writes():
-            for table in (f"t{below(3)}" for _ in range(4)):
-                yield self.dice.choice([f"{numbers(5)} REPLACE INTO {table} SELECT i+{below(15)}, {below(3)}, 0 FROM n",
-                                        f"UPDATE {table} SET {'ab'[below(2)]}={below(3)} WHERE k%3={below(3)}",
-                                        f"UPDATE OR IGNORE {table} SET k=k-{below(3)} WHERE k/3={below(6)}",
-                                        f"DELETE FROM {table} WHERE k%5={below(5)}"])
+    def assert_consistent(self):
+        self.assertEqual(self.select("SELECT * FROM post WHERE votes <> (SELECT total(weight) FROM vote "
+                                     "WHERE post=post.id)") + self.select("PRAGMA foreign_key_check"), [])
+        self.assertEqual(self.select("SELECT rtreecheck('box')"), [("ok",)])
+        for name, word in itertools.product(SEARCHES, ("w0", "w1", "w2")):
+            self.assertEqual(self.select(f"SELECT rowid FROM {name} WHERE {name} MATCH '{word}' ORDER BY 1"),
+                             self.select(f"SELECT id FROM post WHERE title LIKE '{word}%' AND "
+                                         f"(shown OR {name[:4] != 'part'})"), name)
 
+    def test_random_mistakes_end_as_if_only_the_writes_between_them_had_run(self):
+        self.begin(BLOG)
+        fresh = itertools.count(1000)
         for _ in range(ROUNDS):
-            before, mistake, after = rows(), self.commit(";".join([*writes(), "UPDATE clock SET n=n+1"])), rows()
-            later = [self.db.execute(each) and rows() for each in (*writes(), "" if below(4) else "VACUUM")]
-            now, skips = columns_of(later[-1]), below(2)
-            wanted, conflicts = undone(skips, before, after, *later)
-            done = self.primary.litefs("undo", "app.db", mistake, "-apply", "-json", *["-skip-conflicts"] * skips)
-            self.assertEqual(done.returncode, 0 if not conflicts else 3 if skips else 1, done.stderr)
-            self.assertEqual({(each["table"], each["key"]) for each in json.loads(done.stdout)["conflicts"]}, conflicts)
-            self.assertEqual(columns_of(rows()), wanted if skips or not conflicts else now)
+            self.commit(f"""DELETE FROM post; DELETE FROM box; DELETE FROM sqlite_sequence;
+                {numbers(6)} INSERT INTO post(id, title, shown) SELECT i, 'w' || (i%3), i>2 FROM n;
+                {numbers(12)} INSERT INTO vote SELECT i, 1+i%6, 1 FROM n;
+                {numbers(120)} INSERT INTO box SELECT i, i/7.0, i+1, i FROM n;""" + "".join(
+                f"DELETE FROM {name}; {numbers(6)} INSERT INTO {name} SELECT i+i/3, i, 0 FROM n;" for name in KEYED))
+            judge, mistakes, story = self.copy(), [], []
+            for _ in range(self.dice.choice([1, 1, 2])):
+                story.append(";".join(self.random_mistake(next(fresh)) for _ in range(2)))
+                mistakes.append(self.commit(story[-1] + "; UPDATE clock SET n=n+1"))
+                for _ in range(4):
+                    story.append(self.random_write(next(fresh)))
+                    if self.db.execute(story[-1]).rowcount:
+                        judge.execute(story[-1])
+            copy, wrong = self.copy(), content_of(self.db)
+            script = self.primary.litefs("undo", "app.db", *mistakes, "-sql")
+            copy.executescript(script.stdout)
+            done = self.primary.litefs("undo", "app.db", *mistakes, "-apply", "-skip-conflicts", "-json")
+            with self.subTest(story=story, said=done.stdout + done.stderr):
+                whys = [each["why"] for each in json.loads(done.stdout)["conflicts"]]
+                self.assertEqual(script.returncode, done.returncode % 3)
+                self.assertEqual(content_of(copy), content_of(self.db))
+                self.assert_consistent()
+                if done.returncode == 1:
+                    self.assertEqual(content_of(self.db), wrong)
+                elif all("its column" in why for why in whys):
+                    self.assertEqual(content_of(self.db), content_of(judge))
+                for name in KEYED if done.returncode != 1 else ():
+                    now, right = ([x for x, in db.execute(f"SELECT x FROM {name}")] for db in (self.db, judge))
+                    self.assertEqual(sorted(now), sorted({*now} & {*right}), "doubled or revived")
+                    self.assertLessEqual({row[1] for row in wrong[f"SELECT * FROM {name}"]}, {*now}, "lost")
+                if done.returncode == 0:
+                    self.assertIn("nothing to change", self.ask("undo", *mistakes, "-apply"))
 
 
 main()

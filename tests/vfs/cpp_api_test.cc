@@ -216,9 +216,11 @@ TEST_CASE("the past can be listed, read, undone and restored") {
   CHECK(lone.app.undo({.last = mistake}, kLong).restored == 1);
   CHECK(all_of(lone.app.connect()) == "a,b");
 
+  lone.app.connect().execute("UPDATE t SET x = 'wrong' WHERE id = 1");
+  const Position overwritten = lone.app.position();
   lone.app.connect().execute("UPDATE t SET x = 'c' WHERE id = 1");
-  CHECK(lone.app.undo({.last = first, .is_trial = true}, kLong).conflicts.size() == 1);
-  CHECK(code_of([&] { lone.app.undo({.last = first}, kLong); }) == Errc::diverged);
+  CHECK(lone.app.undo({.last = overwritten, .is_trial = true}, kLong).conflicts.size() == 1);
+  CHECK(code_of([&] { lone.app.undo({.last = overwritten}, kLong); }) == Errc::diverged);
   const Restored restored = lone.app.restore(first, kLong);
   CHECK(all_of(lone.app.connect()) == "a");
   lone.app.restore(restored.way_back, kLong);

@@ -332,9 +332,10 @@ typedef void (*litefs_undone_function)(void* context, const litefs_undone* undon
 LITEFS_API int litefs_undo(litefs_node* node, const litefs_undo_request* request, litefs_undone_function take,
                            void* context, const litefs_control* control);
 
-/** @brief The statements that would reverse the transactions, for a repair by hand. It changes nothing.
+/** @brief A script that reverses the transactions and skips conflicts, as `litefs undo -sql`. It changes nothing.
  *
  * @param[out] sql  to be freed with litefs_free.
+ * Errors: LITEFS_DIVERGED: a conflict cannot be skipped; and those of litefs_undo.
  */
 LITEFS_API int litefs_undo_sql(litefs_node* node, const litefs_undo_request* request, char** sql,
                                const litefs_control* control);

@@ -4,6 +4,7 @@
 
 #include "base/text_table.h"
 #include "db/state/paths.h"
+#include "history/mistake_reader.h"
 #include "node/admin/local_requests.h"
 #include "operations/backup/backup_session.h"
 #include "operations/client/temporary_directory.h"
@@ -65,7 +66,7 @@ Status with_open_past(FileSystem& files, const PastRequest& request, OperationCo
 
 // Has the node upload what it has committed, and reads that. Answers the position that the database had at the start.
 // `is_locked`: applications wait meanwhile, so the reading too must end within `time_max`.
-Result<Position> read_latest_writes(OpenPast& past, rows::LaterWrites& later, std::chrono::milliseconds time_max,
+Result<Position> read_latest_writes(OpenPast& past, rows::MistakeReader& later, std::chrono::milliseconds time_max,
                                     bool is_locked) {
   const rows::PastRange& range = past.range;
   NodeClient& node = past.context.node;
@@ -88,14 +89,14 @@ Result<Position> read_latest_writes(OpenPast& past, rows::LaterWrites& later, st
   return read.error().with_context("the latest writes cannot be checked, so nothing was changed");
 }
 
-Status apply_undo(OpenPast& past, rows::Mistake& mistake, rows::UndoSettings settings,
+Status apply_undo(OpenPast& past, rows::MistakeReader& reader, rows::Mistake& mistake, rows::UndoSettings settings,
                   std::chrono::milliseconds store_wait, rows::UndoReport& report) {
   // This leaves little to read under the lock. It also fails for a database that is gone, which must not be created.
-  TRY(read_latest_writes(past, *mistake.later, store_wait, false));
+  TRY(read_latest_writes(past, reader, store_wait, false));
   settings.pause = [&](std::chrono::milliseconds time) { return past.context.wait(time); };
   settings.locked = [&]() -> Status {
     // While the undo holds the lock, the next TXID is its own.
-    report.txid = TxId{TRY(read_latest_writes(past, *mistake.later, store_wait, true)).txid.value + 1};
+    report.txid = TxId{TRY(read_latest_writes(past, reader, store_wait, true)).txid.value + 1};
     return {};
   };
   const auto write = [&](ImportDestination& destination) -> Status {
@@ -122,23 +123,25 @@ Result<rows::UndoReport> undo_transactions(FileSystem& files, const PastRequest&
   rows::UndoReport report{.database = request.name, .is_trial = how.is_trial};
   TRY(with_open_past(files, request, context, [&](OpenPast& past) -> Status {
     rows::Mistake mistake;
+    rows::MistakeReader reader(past.range, request.mistakes, mistake);
     TRY(past.read([&]() -> Status {
-      TRY(mistake.read(past.range));
-      if (how.is_trial) report.outcome = TRY(rows::try_undo(past.range, mistake, how.skips_conflicts));
+      TRY(reader.read_on(past.range.progress));
+      if (!how.is_trial) return {};
+      reader.end_reading();
+      report.outcome =
+          TRY(rows::try_undo(past.range, mistake, {.skips_conflicts = how.skips_conflicts, .script = how.script}));
       return {};
     }));
     if (how.is_trial) return {};
-    return apply_undo(past, mistake, {true, how.skips_conflicts, how.wait}, request.store_wait, report);
+    return apply_undo(past, reader, mistake, {true, how.skips_conflicts, how.wait}, request.store_wait, report);
   }));
   return report;
 }
 
 Status write_undo_sql(FileSystem& files, const PastRequest& request, OperationContext& context, std::ostream& out) {
-  return read_past(files, request, context, [&](const rows::PastRange& range) -> Status {
-    rows::Mistake mistake;
-    TRY(mistake.read(range));
-    return mistake.write_sql(range, out);
-  });
+  const UndoRequest how{.is_trial = true, .skips_conflicts = true, .script = &out};
+  const rows::UndoReport report = TRY(undo_transactions(files, request, how, context));
+  return report.outcome.is_refused ? Error(ErrorCode::kDiverged, without_blanks(report.text())) : Status();
 }
 
 }  // namespace litefs

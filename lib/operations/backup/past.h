@@ -19,6 +19,7 @@ struct PastRequest {
   RestorePoint since{};  // these three as in PastRange
   RestorePoint until{};
   std::vector<std::string> tables{};
+  std::vector<rows::TxRange> mistakes{};  // for an undo, in place of since and until; in order, and apart
   std::string name{};
   BackupOptions backup{};
   bool asks_node = true;  // if it is the primary, it uploads its last commits first
@@ -33,12 +34,13 @@ struct UndoRequest {
   bool is_trial = false;
   bool skips_conflicts = false;
   std::chrono::milliseconds wait = kImportWaitDefault;  // for the write lock
+  std::ostream* script = nullptr;                       // gets the statements of a trial
 };
 
 // Conflicts are no error, but in the report. Only a trial runs elsewhere than on the primary's machine.
 Result<rows::UndoReport> undo_transactions(FileSystem& files, const PastRequest& request, const UndoRequest& how,
                                            OperationContext& context);
-// As Mistake::write_sql().
+// A script that skips conflicts (history/undo_writer.h). kDiverged: one of them cannot be skipped.
 Status write_undo_sql(FileSystem& files, const PastRequest& request, OperationContext& context, std::ostream& out);
 
 }  // namespace litefs

@@ -119,8 +119,8 @@ Result<PastRequest> request_to_undo(LibraryContext& operation, const litefs_undo
   if (given->first_txid == 0 || given->first_txid > last)
     return Error(ErrorCode::kInvalid, "first_txid and last_txid name no transaction");
   PastRequest request = TRY(request_for(operation, given->database, given->tables));
-  request.since.txid = TxId{given->first_txid - 1};
-  request.until = TRY(point_of({last, given->last_checksum, 0}, "last_txid"));
+  const RestorePoint end = TRY(point_of({last, given->last_checksum, 0}, "last_txid"));
+  request.mistakes = {{TxId{given->first_txid}, end}};
   return request;
 }
 

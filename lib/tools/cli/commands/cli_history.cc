@@ -1,6 +1,7 @@
 #include "tools/cli/commands/cli_history.h"
 
 #include <algorithm>
+#include <filesystem>
 
 #include "base/text.h"
 #include "db/state/paths.h"
@@ -24,9 +25,15 @@ Result<RestorePoint> point_of_txid(const std::string& word) {
 
 Result<RestorePoint> point_of_flag(CliCall& call, const std::string& flag) {
   if (!call.has(flag)) return RestorePoint();
-  if (Result<RestorePoint> point = point_of_txid(call.value(flag)); point.ok()) return point;
+  const std::string word = call.value(flag);
   const int64_t now_ms = system_clock()->wall_ms();
-  const Result<ParsedTime> time = parse_time(call.value(flag), now_ms);
+  const Result<ParsedTime> time = parse_time(word, now_ms);
+  // A Unix time is also a number in hex, but one that no TXID reaches. `history` does print TXIDs such as 1d.
+  if (Result<RestorePoint> point = point_of_txid(word); point.ok() && (!time.ok() || word[0] == '0')) {
+    if (word[0] != '0' && parse_time(word + " ago", now_ms).ok())
+      call.err() << "litefs: -" + flag + " " + word + " is taken as a TXID; for a time, write '" + word + " ago'\n";
+    return point;
+  }
   if (!time.ok()) return call.wrong_value("-" + flag + " is no TXID, and " + time.error().message());
   if (flag == "since" && time.value().wall_ms > now_ms) return call.wrong_value("-since is in the future");
   return RestorePoint{.time_ms = time.value().wall_ms};
@@ -40,11 +47,40 @@ Result<PastRequest> request_of_range(CliCall& call) {
   return PastRequest{since, until, call.values("table")};
 }
 
+Result<Json> status_of_node(NodeClient& node) {
+  return parse_answer(TRY(node.status(NodeClient::no_databases())).text);
+}
+
+// A database's name, or the path of its file. A word that is both is a name.
+std::string name_of_database(CliCall& call, const std::string& word) {
+  namespace fs = std::filesystem;
+  std::error_code unknown;
+  const bool is_name = check_database_name(word).ok();
+  if (is_name && !fs::exists(word, unknown)) return word;
+  std::vector<std::string> roots;
+  if (const Result<LoadedConfig> config = config_of_call(call); config.ok() && !names_a_node(call))
+    roots = {config.value().options.program.serve.dir, config.value().options.fuse_dir};
+  if (Result<NodeClient> node = call.node(); node.ok() && !node.value().is_remote()) {
+    roots.push_back(databases_dir(node.value().data_dir()));
+    const Result<Json> status = status_of_node(node.value());
+    if (status.ok()) roots.push_back(status.value()["mount"].text());
+  }
+  const std::string path = fs::weakly_canonical(absolute_path(word), unknown);
+  for (const std::string& given : roots) {
+    const std::string root = given.empty() ? "" : fs::weakly_canonical(given, unknown) / "";
+    if (!root.empty() && path.starts_with(root) && !(is_name && fs::exists(root + word, unknown)))
+      return path.substr(root.size());
+  }
+  return word;
+}
+
 // `prints_at_once`: so a terminal has no room for a bar.
 Result<int> run_on_past(CliCall& call, PastRequest& request, bool prints_at_once,
                         const std::function<Status(FileSystem&, OperationContext&)>& work) {
   request.backup = TRY(chosen_store(call));
-  request.name = call.words()[0];
+  request.name = name_of_database(call, call.words()[0]);
+  if (request.name.starts_with('/'))
+    return call.wrong_value(request.name + " is not in the node's directory; give the database's name");
   TRY(check_database_name(request.name));
   request.asks_node = !call.has("from") || call.has("apply");
   const NodeClient node = request.asks_node ? TRY(call.node()) : NodeClient("");
@@ -65,14 +101,23 @@ Result<int> show_past(CliCall& call, PastRequest request, const ReadPast& show) 
 }
 
 Result<PastRequest> request_of_undo(CliCall& call) {
-  if (call.words().size() != 2) return call.wrong("undo takes a database and a TXID, or a range FIRST..LAST");
-  const std::string& word = call.words()[1];
-  const size_t dots = word.find("..");
-  const TxId first = TRY(call.txid_of(word.substr(0, dots)));
-  const Result<RestorePoint> last = point_of_txid(dots == word.npos ? word : word.substr(dots + 2));
-  if (!last.ok()) return call.wrong_value(last.error().message());
-  if (first.value == 0 || first > *last.value().txid) return call.wrong_value("'" + word + "' names no transaction");
-  return PastRequest{{.txid = TxId{first.value - 1}}, last.value(), call.values("table")};
+  if (call.words().size() < 2) return call.wrong("undo takes a database and a TXID, or a range FIRST..LAST");
+  std::multimap<TxId, RestorePoint> named;
+  for (const std::string& word : std::span(call.words()).subspan(1)) {
+    const size_t dots = word.find("..");
+    const TxId first = TRY(call.txid_of(word.substr(0, dots)));
+    const Result<RestorePoint> last = point_of_txid(dots == word.npos ? word : word.substr(dots + 2));
+    if (!last.ok()) return call.wrong_value(last.error().message());
+    if (first.value == 0 || first > *last.value().txid) return call.wrong_value("'" + word + "' names no transaction");
+    named.emplace(first, last.value());
+  }
+  PastRequest request{.tables = call.values("table")};
+  std::vector<rows::TxRange>& all = request.mistakes;
+  for (const auto& [first, last] : named) {
+    if (all.empty() || all.back().last.txid < TxId{first.value - 1}) all.push_back({first, last});
+    if (all.back().last.txid < last.txid) all.back().last = last;
+  }
+  return request;
 }
 
 }  // namespace

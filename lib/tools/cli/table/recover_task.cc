@@ -67,7 +67,7 @@ That form removes an unused -shm, and an empty -wal or -journal. If the database
           .run = restore_command};
 }
 
-constexpr CliTerm kSinceFlag{"-since POINT", "begin after this TXID, or after a time as 'litefs restore' takes it"};
+constexpr CliTerm kSinceFlag{"-since POINT", "begin after this TXID, or after a time such as '1d ago'"};
 constexpr CliTerm kUntilFlag{"-until POINT", "end with this TXID or time (the newest)"};
 constexpr CliTerm kTableFlag{"-table TABLE", "only this table; may be repeated"};
 
@@ -113,25 +113,25 @@ row as a line of JSON, or SQL. It needs no node, but room for a copy of the data
 }
 
 CliCommand undo_entry() {
-  return {
-      .name = "undo",
-      .summary = "reverse a transaction, and keep all later ones",
-      .forms = {"NAME TXID", "NAME FIRST..LAST"},
-      .about = R"(Puts back the rows that these transactions have deleted or updated, and removes those that
+  return {.name = "undo",
+          .summary = "reverse a transaction, and keep all later ones",
+          .forms = {"NAME TXID...", "NAME FIRST..LAST"},
+          .about = R"(Puts back the rows that these transactions have deleted or updated, and removes those that
 they have inserted. 'litefs history' finds the TXID. Without -apply it only tries that on a copy from the backup.
 
 It never overwrites a later write. If one is in the way, it names the conflict, changes nothing and exits with 1.)",
-      .terms = with_store_terms({{"-apply", "do it, as one ordinary transaction; run this on the primary's machine"},
-                                 {"-skip-conflicts", "undo the other rows, and exit with 3"},
-                                 {"-sql", "only print the statements, for a repair by hand"},
-                                 kTableFlag,
-                                 kWaitFlag}),
-      .notes = R"(For example:
+          .terms = with_store_terms(
+              {{"-apply", "do it, as one ordinary transaction; run this on the primary's machine"},
+               {"-skip-conflicts", "undo the other rows and columns, and exit with 3"},
+               {"-sql", "only print a script, which skips conflicts, for a program with the application's functions"},
+               kTableFlag,
+               kWaitFlag}),
+          .notes = R"(For example:
 
   litefs undo app.db 4d2 -apply
 
-Repeating an undo is safe. It undoes DROP TABLE, but no other change of the schema.)",
-      .run = undo_command};
+Repeating an undo is safe. It undoes DROP TABLE and DROP COLUMN, but no other change of the schema.)",
+          .run = undo_command};
 }
 
 CliCommand kept_entry() {

@@ -1,0 +1,46 @@
+// What triggers keep up to date from the rows of a table: counters, other computed columns, and virtual tables. An undo
+// fires no triggers, so it must know which values belong together.
+//
+// This reads the words of the definitions, and parses no expression. A column that a trigger sets from its old value or
+// from a query counts as a sum only in the plain forms `n = n + x`, `n = n - x` and `n = (SELECT count(*) ...)`.
+// All names are in lower case. Thread rule: plain values.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "rows/schema.h"
+#include "rows/table_layout.h"
+
+namespace litefs::rows {
+
+using SqlWords = std::vector<std::string>;
+// Names, numbers and single signs, without comments and quotes. A quoted text that is no name begins with a quote.
+SqlWords sql_words(const std::string& sql);
+// The option `content` of a full-text table. Nothing: it has its own content. Empty: it has none.
+std::optional<std::string> external_content(const SchemaObject& search);
+
+struct Upkeep {
+  enum class Kind { kSum, kDerived, kVirtualTable };
+
+  Kind kind = Kind::kSum;
+  std::string source{};
+  std::string target{};
+  std::string column{};               // empty: any
+  std::set<std::string> inputs{};     // has the columns of the source that it depends on
+  std::set<std::string> selectors{};  // those that choose the target's row
+  bool follows_rowid = false;         // a full-text table whose rows have the rowids of the source's
+  bool is_conditional = false;        // the trigger may pass over rows
+
+  // Whether the target depends on the difference between two versions of a source's row. A missing one is empty.
+  bool depends_on(const TableLayout& table, const Row& one, const Row& other) const;
+  bool keeps(const std::string& table, const Column& of) const;
+  Row selection(const TableLayout& table, const Row& row) const;
+  bool operator==(const Upkeep&) const = default;
+};
+
+std::vector<Upkeep> upkeep_of(const Schema& schema);
+
+}  // namespace litefs::rows
