@@ -45,6 +45,7 @@ Feed::Feed(Node& node, const Settings& settings)
       name_(settings.name),
       is_new_(settings.is_new),
       snapshot_workers_(settings.snapshot_workers),
+      warnings_(settings.warnings),
       directory_(node.environment(), node.options().data_dir, name_),
       board_(settings.signals) {}
 
@@ -111,6 +112,7 @@ Result<bool> Feed::follow(PageCodec& codec) {
   }
   TRY(transcriber_->log().flush());
   if (transcriber_->position() != goal_->position) return true;
+  if (view_.answered != goal_->asked) TRY(review_tables());
   view_.answered = goal_->asked;
   goal_.reset();
   board_.show(view_);                          // before a save, which takes time
@@ -255,6 +257,15 @@ Status Feed::take_copy() {
   return {};
 }
 
+// Only for a client or after a commit, so that idle databases cost nothing.
+Status Feed::review_tables() {
+  const Result<std::shared_ptr<const rows::Schema>> schema = transcriber_->schema();
+  if (!schema.ok()) return is_undecodable(schema.error()) ? Status() : schema.error();
+  if (schema.value() != view_.schema) warnings_.review(name_, view_.schema.get(), *schema.value());
+  view_.schema = schema.value();
+  return {};
+}
+
 // The applications come first. If they need the room that was spared, the old events go, and then all else.
 Status Feed::give_room() {
   if (runtime_.now() < room_at_) return {};
@@ -278,6 +289,7 @@ Status Feed::maintain() {
   TRY(transcriber_->save());
   maintain_at_ = runtime_.now() + kSaveEvery;
   view_.shadow_bytes = transcriber_->shadow().size_bytes();
+  if (transcriber_->has_decoded()) TRY(review_tables());
   return start_snapshots();
 }
 

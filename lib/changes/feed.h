@@ -18,6 +18,7 @@
 
 #include "base/backoff.h"
 #include "changes/feed_board.h"
+#include "changes/feed_warnings.h"
 #include "changes/transcriber.h"
 #include "node/node.h"
 #include "node/output_gate.h"
@@ -31,6 +32,7 @@ class Feed {
     bool is_new;  // the database has appeared while the node runs, so its first transactions are wanted too
     FeedBoard::Signals signals;
     WorkerPool& snapshot_workers;
+    FeedWarnings& warnings;
   };
 
   Feed(Node& node, const Settings& settings);
@@ -72,6 +74,7 @@ class Feed {
   Result<bool> decode_records(PageCodec& codec);
   Result<bool> next_record();
   Status take_copy();
+  Status review_tables();
   Status give_room();
   Status maintain();
   Status start_snapshots();
@@ -83,6 +86,7 @@ class Feed {
   const std::string name_;
   bool is_new_;
   WorkerPool& snapshot_workers_;
+  FeedWarnings& warnings_;
   FeedDirectory directory_;
   FeedBoard board_;
   FeedBoard::View view_;

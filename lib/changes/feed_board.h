@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "changes/row_log.h"
+#include "rows/schema.h"
 
 namespace litefs::changes {
 
@@ -33,7 +34,8 @@ class FeedBoard {
     std::string detail{};
     std::shared_ptr<RowLog> log{};  // null: there is none yet. Places in one log mean nothing in another
     uint64_t shadow_bytes = 0;
-    uint64_t answered = 0;  // see ask_to_catch_up()
+    uint64_t answered = 0;                         // see ask_to_catch_up()
+    std::shared_ptr<const rows::Schema> schema{};  // null: it is not known
   };
   struct Signals {
     std::function<void()> wake_feed;

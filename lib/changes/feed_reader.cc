@@ -16,8 +16,9 @@ constexpr int64_t kLagUncertaintyMs = 3000;
 
 }  // namespace
 
-FeedReader::FeedReader(Node& node, const FeedRequest& request, std::function<FeedBoard*()> find_board)
-    : node_(node), request_(request), find_board_(std::move(find_board)) {}
+FeedReader::FeedReader(Node& node, FeedWarnings& warnings, const FeedRequest& request,
+                       std::function<FeedBoard*()> find_board)
+    : node_(node), warnings_(warnings), request_(request), find_board_(std::move(find_board)) {}
 
 int64_t FeedReader::waited_ms() const {
   return std::chrono::duration_cast<std::chrono::milliseconds>(node_.environment().runtime.now() - began_).count();
@@ -48,6 +49,8 @@ Result<FeedStream::Piece> FeedReader::read() {
     ask();
   }
   const FeedBoard::View view = board_->view();
+  if (view.schema && view.answered >= asked_ && !std::exchange(is_reviewed_, true))
+    warnings_.review_request(request_, *view.schema);
   if (!log_) return start(view);
   Result<Piece> piece = snapshot_ ? read_snapshot(view) : read_log(view);
   if (board_->view().log != log_) return Error(ErrorCode::kBusy, "the feed has been restarted");

@@ -9,8 +9,8 @@
 #include <memory>
 #include <optional>
 
-#include "changes/event_lines.h"
 #include "changes/feed_board.h"
+#include "changes/feed_warnings.h"
 #include "node/node.h"
 
 namespace litefs::changes {
@@ -18,7 +18,7 @@ namespace litefs::changes {
 class FeedReader final : public FeedStream {
  public:
   // `find_board` answers null until the database exists.
-  FeedReader(Node& node, const FeedRequest& request, std::function<FeedBoard*()> find_board);
+  FeedReader(Node& node, FeedWarnings& warnings, const FeedRequest& request, std::function<FeedBoard*()> find_board);
 
   Result<Piece> read() override;
 
@@ -35,12 +35,14 @@ class FeedReader final : public FeedStream {
   int64_t waited_ms() const;
 
   Node& node_;
+  FeedWarnings& warnings_;
   const FeedRequest request_;
   const std::function<FeedBoard*()> find_board_;
   const Runtime::TimePoint began_ = node_.environment().runtime.now();
   LineFilter filter_{request_, node_.options().changes};
   FeedBoard* board_ = nullptr;
   bool awaited_database_ = false;
+  bool is_reviewed_ = false;
   uint64_t asked_ = 0;
   bool had_all_ = false;         // has_all(), when that was asked
   std::shared_ptr<RowLog> log_;  // null until the start is found

@@ -72,8 +72,8 @@ void FeedService::add(const std::string& name, bool is_new) {
     MutexLock lock(listener_mutex_);
     if (listener_) listener_(name);
   };
-  entry.feed =
-      std::make_unique<Feed>(*node_, Feed::Settings{name, is_new, {wake_feed, wake_readers}, snapshot_workers_});
+  entry.feed = std::make_unique<Feed>(
+      *node_, Feed::Settings{name, is_new, {wake_feed, wake_readers}, snapshot_workers_, warnings_});
   schedule(entry, runtime_.now());
 }
 
@@ -145,10 +145,11 @@ Result<std::shared_ptr<FeedStream>> FeedService::open(const FeedRequest& request
     if (excluded.match(table))
       return Error(ErrorCode::kInvalid, "tables: changes.exclude-tables leaves out '" + table + "'");
   }
-  return std::shared_ptr<FeedStream>(std::make_shared<FeedReader>(*node_, request, [this, name]() -> FeedBoard* {
-    Feed* const feed = find(name);
-    return feed ? &feed->board() : nullptr;
-  }));
+  return std::shared_ptr<FeedStream>(
+      std::make_shared<FeedReader>(*node_, warnings_, request, [this, name]() -> FeedBoard* {
+        Feed* const feed = find(name);
+        return feed ? &feed->board() : nullptr;
+      }));
 }
 
 void FeedService::set_listener(Listener listener) {
@@ -176,6 +177,10 @@ std::optional<FeedStatus> FeedService::trouble() {
   }
   FeedStatus status = worst->status();
   return status.state >= FeedStatus::State::kPaused ? std::optional(std::move(status)) : std::nullopt;
+}
+
+void FeedService::note_webhook(const std::string& database, bool is_failing) {
+  if (find(database)) warnings_.note_webhook(database, is_failing);
 }
 
 std::vector<FeedTransaction> FeedService::recent(const std::string& database) {

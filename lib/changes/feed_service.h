@@ -20,7 +20,10 @@ class FeedService final : public FeedControl, private NodeWatcher {
   FeedService(Runtime& runtime, ChangesOptions options) : runtime_(runtime), options_(std::move(options)) {}
 
   // Before the node's HTTP API serves.
-  void attach(Node& node) { node_ = &node; }
+  void attach(Node& node) {
+    node_ = &node;
+    warnings_.attach(node.environment());
+  }
   // When the node has opened its databases.
   void start();
   // Before the node stops. It may be called again.
@@ -30,6 +33,8 @@ class FeedService final : public FeedControl, private NodeWatcher {
   void set_listener(Listener listener) override;
   std::vector<FeedStatus> statuses() override;
   std::optional<FeedStatus> trouble() override;
+  std::vector<FeedWarning> warnings() override { return warnings_.current(); }
+  void note_webhook(const std::string& database, bool is_failing) override;
   std::vector<FeedTransaction> recent(const std::string& database) override;
 
  private:
@@ -56,6 +61,7 @@ class FeedService final : public FeedControl, private NodeWatcher {
   Runtime& runtime_;
   const ChangesOptions options_;
   Node* node_ = nullptr;
+  FeedWarnings warnings_{options_};
 
   Mutex mutex_;  // behind the watchers' mutex; never held while a disk is awaited
   CondVar changed_;

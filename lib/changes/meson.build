@@ -1,7 +1,7 @@
 # The live feed of changed rows.
 rooms += {'changes': {
   'sources': files('event_lines.cc', 'feed.cc', 'feed_board.cc', 'feed_directory.cc', 'feed_reader.cc',
-    'feed_service.cc', 'feed_state.cc', 'row_log.cc', 'shadow_file.cc', 'transcriber.cc'),
+    'feed_service.cc', 'feed_state.cc', 'feed_warnings.cc', 'row_log.cc', 'shadow_file.cc', 'transcriber.cc'),
   'uses': ['node', 'rows'],
   'precompiled': 'roles',
 }}

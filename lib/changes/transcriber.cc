@@ -92,6 +92,13 @@ Status Transcriber::decode(rows::PageChange change, FeedTransaction& transaction
   return decode_lines(*decoder_, change, transaction, [this](const std::string& line) { return log_->add(line); });
 }
 
+Result<std::shared_ptr<const rows::Schema>> Transcriber::schema() {
+  if (decoder_) return decoder_->schema();
+  rows::Decoder decoder({.takes = [](const rows::Schema&, const std::string&) { return false; }});
+  TRY(decoder.decode({.after = unsaved_.pages()}, {}));
+  return decoder.schema();
+}
+
 bool Transcriber::is_saved() const {
   return saved_.position == state_.position && saved_.shadow_number == shadow_->number();
 }

@@ -35,6 +35,9 @@ class Transcriber {
   Status save();
 
   const Position& position() const { return state_.position; }
+  // Of that position. Unless it has_decoded(), that takes the reading of the schema's pages.
+  Result<std::shared_ptr<const rows::Schema>> schema();
+  bool has_decoded() const { return decoder_.has_value(); }
   bool is_saved() const;
   bool has_much_unsaved() const { return unsaved_.has_spilled(); }
   // It is of no more use. A new one can begin at the stored state.

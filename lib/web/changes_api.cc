@@ -143,6 +143,11 @@ Status ChangesApi::follow(const HttpExchangePtr& exchange) {
   client->request = TRY(feed_request_of(*exchange, database_of(exchange->request().raw_path()).value_or("")));
   if (!feeds_) return has_no_feed(client->request.database);
   client->stream = TRY(feeds_->open(client->request));
+  if (exchange->request().method == "POST") {
+    feeds_->note_webhook(client->request.database, TRY(parameter(*exchange, "failing", parse_bool)).value_or(false));
+    exchange->respond_line(200, "OK");
+    return {};
+  }
   if (exchange->request().method == "HEAD") {
     client->write("");
     exchange->end();

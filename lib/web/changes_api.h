@@ -1,4 +1,4 @@
-// GET /databases/NAME/changes and GET /changes (docs/reference/http-api.md).
+// /databases/NAME/changes and GET /changes (docs/reference/http-api.md).
 //
 // A client's next piece is read only when it has taken the last one, so a slow client costs little memory.
 // Thread rule: the web loop's thread.

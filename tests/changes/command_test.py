@@ -87,6 +87,9 @@ class Command(ServeCase):
         self.addCleanup(self.enterContext(process).kill)
         return process
 
+    def problems(self):
+        return str([event["what"] for event in self.primary.status()["timeline"] if event["lasts"]])
+
     def until_delivered(self):
         position = self.primary.output("position", "app.db")
         until(lambda: self.cursor.read_text() == position + "\n")
@@ -162,7 +165,8 @@ class Command(ServeCase):
                  f"INSERT INTO [{name}] VALUES('ab', x'00ff10', {row['i']}, 0.1+0.2, '{row['s']}', x'')")
         flags = ("-format", "debezium", "-table", "o*", "-table", "absent")
         self.assertEqual([(e["op"], e["after"], e["source"]["snapshot"]) for e in self.read(*flags, "-snapshot")],
-                         [("t", None, "true"), ("r", row, "true")])
+                         [("r", row, "true")])
+        self.assertEqual([e["op"] for e in self.read(*flags, "-snapshot", "-since", "1/1")], ["t", "r"])
         node.sql("app.db", f"UPDATE [{name}] SET i = ~i", f"DELETE FROM [{name}]", f"DROP TABLE [{name}]")
         events, new = self.read(*flags, "-cursor", self.cursor), row | {"i": 2**63 - 1}
         self.assertEqual([(e["op"], e["before"], e["after"]) for e in events],
@@ -170,6 +174,12 @@ class Command(ServeCase):
         self.assertEqual({(e["source"]["db"], e["source"]["table"]) for e in events}, {("app.db", name)})
         self.assertEqual(events[-1]["source"]["position"], node.position("app.db"))
         self.assertAlmostEqual(events[-1]["source"]["ts_ms"], events[-1]["ts_ms"], delta=LIMIT_S * 1000)
+
+    def test_debezium_has_the_defaults_of_added_columns_in_the_next_change(self):
+        self.begin().sql("app.db", "ALTER TABLE t ADD a DEFAULT x'00ff10'", "ALTER TABLE t ADD b DEFAULT '}'",
+                         "INSERT INTO t(x) VALUES(2), (3)")
+        events = self.read("-cursor", self.cursor, "-format", "debezium")
+        self.assertEqual([(e["op"], e.get("defaults")) for e in events], [("c", {"a": "AP8Q", "b": "}"}), ("c", None)])
 
     def test_the_cursor_moves_only_when_the_webhook_has_taken_the_rows(self):
         node, hook = self.begin(), Webhook(self)
@@ -179,6 +189,7 @@ class Command(ServeCase):
         process = self.follow("-post", hook.url, "-timeout", "1s")
         for hook.status, words in ((500, "status 500"), (302, "status 302"), (None, "no answer in time")):
             until(lambda: words in self.err.read_text())
+        until(lambda: "a webhook does not take" in self.problems())
         process.kill()
         process.wait()
         hook.status = 400
@@ -192,6 +203,7 @@ class Command(ServeCase):
         self.assertEqual([event["op"] for event in hook.taken()], ["insert", "commit"] * 28)
         self.assertEqual({headers["Authorization"] for _, headers, _ in hook.requests}, {"Bearer hidden-token"})
         self.assertNotIn("hidden", self.err.read_text())
+        until(lambda: "webhook" not in self.problems())
 
     def test_a_large_transaction_is_posted_in_parts_to_a_server_that_is_verified(self):
         node, certificate = self.begin(), Authority(self.top / "authority").issue("hook")

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """What GET /databases/NAME/changes gives, and to whom."""
 
+import re
 import socket
 
 from feed_case import CHANGES, FeedCase, answer, events, feed_of, fill
@@ -73,6 +74,18 @@ class Events(FeedCase):
         node.sql("app.db", "DELETE FROM cache_a")
         self.assertNotIn("snapshot", self.assert_follows(follower, node, shadow_tables=True, without=["a*"]))
         self.assertEqual([e["op"] for e in events(node, since) if e.get("table", "").startswith("a")], ["drop"])
+
+    def test_a_doubtful_choice_of_tables_is_logged_once(self):
+        node = self.node({"exclude-tables": ["T", "sessions, tokens", "hidden"]})
+        node.mount.mkdir(parents=True)
+        node.sql("app.db", WAL, CREATE, *(f"CREATE VIRTUAL TABLE {name} USING fts5(x)" for name in ("words", "hidden")))
+        node.start()
+        for _ in range(2):
+            events(node, "tables=wor*,misspelt")
+        node.stop()
+        warning = r'WARN.*(matches no table|virtual table|does not exist).*table="?([\w, ]+)'
+        self.assertEqual(re.findall(warning, node.log.read_text()), [
+            ("matches no table", "sessions, tokens"), ("virtual table", "words"), ("does not exist", "misspelt")])
 
     def test_no_update_changes_a_primary_key(self):
         node, _ = self.followed()

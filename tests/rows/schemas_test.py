@@ -147,6 +147,7 @@ class Rows(SchemaCase):
         self.ask("undo", both, "-apply", "-table", "t")
         self.assertEqual(self.application(""), ["aa", "b"])
         self.assertEqual(self.ask("changes", *since, "-table", "t").count('"insert"'), 4)
+        until(lambda: "the feed of app.db lacks a table" in self.primary.litefs("status").stdout)
         self.primary.stop()
         self.primary.configure(changes={"exclude-tables": "u"}).start()
         self.assertEqual(self.ask("changes", *since).count('"insert"'), 4)

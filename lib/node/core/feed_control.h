@@ -40,6 +40,13 @@ struct FeedStatus {
   uint64_t stored_bytes = 0;
 };
 
+// A problem of a feed that goes on.
+struct FeedWarning {
+  const char* key;  // the same while it lasts
+  std::string what;
+  const char* remedy;
+};
+
 struct FeedRequest {
   std::string database{};
   std::optional<Position> since{};    // without its epoch
@@ -87,6 +94,9 @@ class FeedControl {
   virtual std::vector<FeedStatus> statuses() = 0;
   // A stopped feed, or else a paused one. Its cost does not grow with the healthy ones.
   virtual std::optional<FeedStatus> trouble() = 0;
+  virtual std::vector<FeedWarning> warnings() = 0;
+  // A sender says whether its receiver has taken the last request.
+  virtual void note_webhook(const std::string& database, bool is_failing) = 0;
   // The last transactions since the node's start, the newest first.
   virtual std::vector<FeedTransaction> recent(const std::string& database) = 0;
 };

@@ -16,7 +16,7 @@ std::string base64_of_hex(std::string_view hex) {
   return Json::base64(bytes).text();
 }
 
-// `members` are "before" and "after". Only its depth tells a blob from a row whose first column is named blob.
+// `members` have rows as their values. Only its depth tells a blob from a row whose first column is named blob.
 std::string with_base64_blobs(std::string_view members) {
   constexpr std::string_view kBlob = R"({"blob":")", kBlobEnd = "\"}";
   if (members.find(kBlob) == members.npos) return std::string(members);
@@ -41,11 +41,13 @@ std::string with_base64_blobs(std::string_view members) {
 
 }  // namespace
 
-Status Debezium::begin(const Json& event) {
+Status Debezium::begin(const Json& event, bool is_first) {
   const Position position = TRY(parse_txid_or_position(event["position"].text()));
   const int64_t time_ms = TRY(parse_time(event["time"].text(), 0)).wall_ms;
   const std::string name = rows::json_text(database_);
   reset_tables_.clear();
+  is_first_snapshot_ = is_first && event["snapshot"].is_true();
+  defaults_ = committed_defaults_;
   source_ = R"("connector":"litefs","name":)" + name + R"(,"db":)" + name + R"(,"ts_ms":)" + std::to_string(time_ms) +
             R"(,"snapshot":")" + (event["snapshot"].is_true() ? "true" : "false") + R"(","txId":)" +
             std::to_string(position.txid.value) + R"(,"position":")" + position_text(position) + '"';
@@ -54,16 +56,26 @@ Status Debezium::begin(const Json& event) {
 
 Result<std::string> Debezium::envelope(std::string_view op, std::string_view line) {
   const bool is_row = op == "insert" || op == "update" || op == "delete";
-  if (!is_row && op != "reset" && op != "drop") return std::string();
+  if (!is_row && op != "reset" && op != "drop" && op != "columns") return std::string();
   line.remove_suffix(1);
   // These keys cannot be part of the table's name, in which each quote is escaped.
   const size_t table = line.find(R"(,"table":)"), rest = line.find(is_row ? R"(,"before":)" : R"(,"sql":)");
   if (table >= rest || (is_row && rest == line.npos) || source_.empty())
     return Error(ErrorCode::kCorrupt, "the node has sent an event of an unknown form");
   const std::string place(line.substr(table, rest - table)), name = place.substr(0, place.find(R"(,"rowid":)"));
+  if (op == "columns") {
+    constexpr std::string_view kDefaults = R"(,"defaults":{)";
+    const size_t at = line.find(kDefaults);
+    const std::string_view members = at == line.npos ? "}" : line.substr(at + kDefaults.size());
+    if (members.size() > 1) rows::append_item(defaults_[name], ",", std::string(members.substr(0, members.size() - 1)));
+    return std::string();
+  }
+  const auto added = defaults_.extract(name);
+  const std::string defaults = added && is_row ? with_base64_blobs(R"(,"defaults":{)" + added.mapped() + "}") : "";
   if (op == "reset") reset_tables_.insert(name);
+  if (op == "reset" && is_first_snapshot_) return std::string();
   const char letter = !is_row ? 't' : reset_tables_.contains(name) ? 'r' : op == "insert" ? 'c' : op[0];
-  return "{" + (is_row ? with_base64_blobs(line.substr(rest + 1)) : R"("before":null,"after":null)") +
+  return "{" + (is_row ? with_base64_blobs(line.substr(rest + 1)) : R"("before":null,"after":null)") + defaults +
          R"(,"source":{)" + source_ + place + R"(},"op":")" + letter + R"(","ts_ms":)" +
          std::to_string(system_clock()->wall_ms()) + "}";
 }

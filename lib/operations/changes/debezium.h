@@ -4,6 +4,7 @@
 // writes an event's members. Thread rule: one thread.
 #pragma once
 
+#include <map>
 #include <set>
 
 #include "base/result.h"
@@ -15,8 +16,10 @@ class Debezium {
  public:
   explicit Debezium(std::string database) : database_(std::move(database)) {}
 
-  // Takes the event "begin" of the transaction whose events follow.
-  Status begin(const Json& event);
+  // Takes the event "begin" of the transaction whose events follow. `is_first`: the consumer has no rows yet.
+  Status begin(const Json& event, bool is_first);
+  // A transaction that begins and does not commit leaves no trace.
+  void commit() { committed_defaults_ = defaults_; }
   // Empty if Debezium has no such event. `line` and the result have no line end.
   Result<std::string> envelope(std::string_view op, std::string_view line);
 
@@ -24,6 +27,11 @@ class Debezium {
   const std::string database_;
   std::string source_;                  // the members that all events of the transaction share
   std::set<std::string> reset_tables_;  // in this transaction, so their inserts may be of old rows
+  bool is_first_snapshot_ = false;
+  // By table, the members of its events "columns". They wait for its next envelope, as some consumers fail at an op
+  // that they do not know.
+  std::map<std::string, std::string> defaults_;
+  std::map<std::string, std::string> committed_defaults_;
 };
 
 }  // namespace litefs::following

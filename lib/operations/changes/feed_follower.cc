@@ -77,7 +77,7 @@ class FeedFollower {
     const std::string_view op = line.substr(kHead.size(), line.find('"', kHead.size()) - kHead.size());
     if (op == "heartbeat" || op == "commit") retries_.note_success();
     if (op == "heartbeat") return {};
-    if (op == "begin") return debezium_.begin(Json::parse(line));
+    if (op == "begin") return debezium_.begin(Json::parse(line), position_.empty());
     if (op == "commit") return take_commit(line);
     if (op == "error") {
       const Json event = TRY(parse_answer(line));
@@ -97,6 +97,7 @@ class FeedFollower {
   Status take_commit(std::string_view line) {
     position_ = Json::parse(line)["position"].text();
     if (position_.empty()) return no_feed();
+    debezium_.commit();
     const bool is_omitted = request_.omits_empty_transactions && !delivery_.has_open_transaction();
     if (!request_.is_debezium && !is_omitted) TRY(delivered_ = delivery_.add(line));
     return delivered_ = delivery_.commit(position_);

@@ -13,13 +13,19 @@ constexpr size_t kSuccessesToGrow = 100;
 
 class Poster {
  public:
-  Poster(std::shared_ptr<HttpPool> pool, HttpPool::Request request, BatchLimit limit, const Patience& patience)
-      : pool_(std::move(pool)), request_(std::move(request)), limit_(limit), patience_(patience) {}
+  Poster(std::shared_ptr<HttpPool> pool, HttpPool::Request request, BatchLimit limit, const Patience& patience,
+         ReportWebhook report)
+      : pool_(std::move(pool)),
+        request_(std::move(request)),
+        limit_(limit),
+        patience_(patience),
+        report_(std::move(report)) {}
 
   Status operator()(Batch rest) {
     for (Retries retries(patience_, kPostPauseMax); !rest.lines.empty();) {
       const BatchLimit size = next_size(rest.lines);
       const Status posted = post(rest, size);
+      if (!posted.ok() || successes_ == 0) report_(!posted.ok());
       if (posted.ok()) {
         rest.lines.remove_prefix(size.bytes);
         rest.events_before += size.events;
@@ -73,6 +79,7 @@ class Poster {
   const HttpPool::Request request_;
   const BatchLimit limit_;
   const Patience& patience_;
+  const ReportWebhook report_;
   size_t events_max_ = limit_.events;
   size_t successes_ = 0;  // in a row
 };
@@ -80,7 +87,7 @@ class Poster {
 }  // namespace
 
 Result<Delivery::Receiver> webhook(const std::string& url, std::chrono::milliseconds timeout, BatchLimit limit,
-                                   const Patience& patience) {
+                                   const Patience& patience, const ReportWebhook& report) {
   const auto files = posix_file_system();
   const auto clock = system_clock();
   const auto random = system_random();
@@ -96,7 +103,7 @@ Result<Delivery::Receiver> webhook(const std::string& url, std::chrono::millisec
   if (!token.empty())
     request.headers.push_back((token.find(' ') == token.npos ? "Authorization: Bearer " : "Authorization: ") + token);
   const std::shared_ptr<HttpPool> pool = TRY(curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"})));
-  return Delivery::Receiver(Poster(pool, request, limit, patience));
+  return Delivery::Receiver(Poster(pool, request, limit, patience, report));
 }
 
 }  // namespace litefs::following

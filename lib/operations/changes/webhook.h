@@ -9,8 +9,11 @@
 
 namespace litefs::following {
 
+// Is told of each failure, of the first success, and of each success after a failure.
+using ReportWebhook = std::function<void(bool is_failing)>;
+
 // An attempt fails if the server is silent for `timeout`. `patience` must outlive the receiver.
 Result<Delivery::Receiver> webhook(const std::string& url, std::chrono::milliseconds timeout, BatchLimit limit,
-                                   const Patience& patience);
+                                   const Patience& patience, const ReportWebhook& report);
 
 }  // namespace litefs::following

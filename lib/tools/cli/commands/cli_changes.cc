@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <future>
 
+#include "base/text.h"
 #include "operations/changes/feed_follower.h"
 #include "operations/changes/webhook.h"
 
@@ -66,7 +67,14 @@ Result<following::Delivery::Receiver> choose_receiver(CliCall& call, following::
                                                       const following::Patience& patience) {
   const std::chrono::milliseconds timeout = TRY(call.duration("timeout", kPostTimeout));
   if (timeout.count() == 0) return call.wrong_value("-timeout must be above 0");
-  if (call.has("post")) return following::webhook(call.value("post"), timeout, limit, patience);
+  if (call.has("post")) {
+    // Rows go on whether or not the node takes the report, as one of 0.4.0 does not.
+    const auto report = [node = TRY(call.node()), name = percent_encode(call.words()[0])](bool is_failing) mutable {
+      const std::string target = "/databases/" + name + "/changes?failing=" + (is_failing ? "true" : "false");
+      static_cast<void>(node.fetch("POST", target, {kPostTimeout}).ok());
+    };
+    return following::webhook(call.value("post"), timeout, limit, patience, report);
+  }
   return following::Delivery::Receiver([&call](const following::Batch& batch) -> Status {
     if (!(call.out() << batch.lines << std::flush)) return Error(ErrorCode::kIo, "standard output cannot be written");
     // After a power cut, the cursor must not be ahead of an output file. Pipes and terminals have no sync.
