@@ -230,7 +230,8 @@ std::string change_record(const litefs_event& event) {
 
 std::string transaction_record(const litefs_event& commit, bool is_snapshot) {
   return record_line("Transaction", "position", commit.position, "time", AsTime{commit.time_ms}, "is_snapshot",
-                     is_snapshot, "is_gap", commit.is_gap != 0, "changes", std::span<const litefs_cell>());
+                     is_snapshot, "is_gap", commit.is_gap != 0, "is_failover", commit.is_failover != 0, "changes",
+                     std::span<const litefs_cell>());
 }
 
 std::string end_record(int result, const std::string& message) {

@@ -234,7 +234,8 @@ bool send_event(Call& c, const litefs_event& event) {
   if (event.kind == LITEFS_EVENT_SNAPSHOT) c.is_snapshot = true;
   if (event.kind != LITEFS_EVENT_COMMIT) return true;
   const bool is_snapshot = std::exchange(c.is_snapshot, false);
-  if (!std::exchange(c.has_changes, false) && !is_snapshot && c.in.flag("all_commits") == 0) return true;
+  const bool is_news = std::exchange(c.has_changes, false) || is_snapshot || event.is_failover != 0;
+  if (!is_news && c.in.flag("all_commits") == 0) return true;
   return c.out.add(transaction_record(event, is_snapshot)) && c.out.flush();
 }
 

@@ -43,7 +43,8 @@ std::string boundary_start(const char* op, const Position& position) {
 
 std::string boundary_line(const char* op, const FeedTransaction& transaction) {
   return boundary_start(op, transaction.position) + R"(,"time":")" + rfc3339_text(transaction.time_ms) + '"' +
-         (transaction.is_gap ? R"(,"gap":true)" : "") + (transaction.is_snapshot ? R"(,"snapshot":true})" : "}");
+         (transaction.is_gap ? R"(,"gap":true)" : "") + (transaction.is_failover ? R"(,"failover":true)" : "") +
+         (transaction.is_snapshot ? R"(,"snapshot":true})" : "}");
 }
 
 Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransaction& transaction,

@@ -36,6 +36,12 @@ inline bool is_undecodable(const Error& error) {
   return error.code() == ErrorCode::kCorrupt || error.code() == ErrorCode::kUnsupported;
 }
 
+// Whether the history may have gone back between two transactions of a feed. A primary cannot know what its predecessor
+// has sent of commits that were lost, so each new epoch counts.
+inline bool follows_failover(const Position& former, const Position& next) {
+  return former.txid != TxId() && (former.epoch != next.epoch || next.txid <= former.txid);
+}
+
 // `op` is "begin" or "commit". Lines have no line end here.
 std::string boundary_line(const char* op, const FeedTransaction& transaction);
 std::string boundary_start(const char* op, const Position& position);

@@ -63,6 +63,7 @@ Result<std::optional<FeedTransaction>> Transcriber::take_copy(std::shared_ptr<Sh
 }
 
 Status Transcriber::write(const rows::PageChange& change, FeedTransaction& transaction) {
+  transaction.is_failover = follows_failover(position(), transaction.position);
   if (const Status decoded = decode(change, transaction); !decoded.ok()) {
     decoder_.reset();
     log_->abort();

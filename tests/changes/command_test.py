@@ -252,6 +252,26 @@ class Command(ServeCase):
         self.fails("has lost the changes after", "-cursor", self.cursor)
         self.assertEqual(self.read("-cursor", self.cursor, "-snapshot")[0], {"op": "snapshot"})
 
+    def test_a_receiver_is_told_of_a_failover_that_has_lost_the_cursor_too(self):
+        hook, self.cursor = Webhook(self), self.top / "cursor"
+        self.primary, other = self.pair(changes=FEED)
+        self.succeeds(other, *ONCE)  # its feed has begun
+        fork = self.primary.output("position", "app.db")
+        other.stop()
+        self.primary.sql("app.db", insert(2))
+        flags = ("-since", fork, "-cursor", self.cursor, "-table", "t", "-post", hook.url, "-timeout", f"{LIMIT_S}s")
+        self.read(*flags)
+        self.primary.stop()
+        self.cursor.unlink()
+        self.primary = other.configure(lease={"candidate": True, "advertise-url": other.url}).start()
+        other.write("app.db", "CREATE TABLE unwanted(x)", insert(3))
+        self.read(*flags)
+        lost, told, later = (event for event in hook.taken() if event["op"] == "commit")
+        self.assertEqual([commit.get("failover") for commit in (lost, told, later)], [None, True, None])
+        self.assertEqual(told["position"][:16], lost["position"][:16])
+        [envelope] = self.read("-since", fork, "-table", "t", "-format", "debezium")
+        self.assertEqual(envelope["source"]["failover"], int(lost["position"][:16], 16))
+
     def test_replicate_has_a_flag_for_the_feed(self):
         database = self.plain_file(WAL, CREATE, insert(1)).rename(self.top / "app.db")
         done = subprocess.run([LITEFS, "replicate", "-changes", database, f"file://{self.top}/backup", "--", LITEFS,

@@ -72,6 +72,7 @@ class Restarts(FeedCase):
         other.configure(lease={"candidate": True, "advertise-url": other.url}).start().sql("app.db", insert(4))
         former.configure(lease={"candidate": False, "advertise-url": other.url}).start().until_rows([1, 4])
         counts = self.assert_follows(follower, former)
+        self.assertTrue(next(event for event in events(former, f"since={lost}") if event.get("gap"))["failover"])
         self.assertEqual((counts["gap"], counts.get("snapshot")), (1, None))
         self.assertEqual(answer(other, f"since={lost}").status, 409)
 

@@ -398,6 +398,7 @@ class OperationsTest(ProgramCase):
                 first = next(commits)
                 equal(repr([change.after["x"] for change in first.changes]), repr(sent))
                 equal((first.position, first.is_snapshot), (litefs.position("app.db"), False))
+                equal(first.is_failover, False)
                 db.execute("UPDATE t SET x = CAST(x'ff' AS TEXT) WHERE rowid = 1")
             equal(list(commits), [])
             equal(next(litefs.subscribe("app.db", since=first.position)).changes,

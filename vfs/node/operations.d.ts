@@ -190,6 +190,8 @@ export interface Transaction {
   isSnapshot: boolean;
   /** It is the net effect of several commits, or of losing some in a failover. */
   isGap: boolean;
+  /** A new primary's commit: any other that you have got with this TXID or above is lost. */
+  isFailover: boolean;
   changes: Change[];
 }
 

@@ -204,6 +204,7 @@ struct Transaction {
   bool is_snapshot = false;  ///< it has all rows: forget those that you have
   bool is_gap = false;       ///< it is the net effect of several commits, or of losing some in a failover
   std::vector<Change> changes{};
+  bool is_failover = false;  ///< a new primary's commit: any other that you have got with this TXID or above is lost
 };
 
 /** @brief Something that an operator should know, on any node of the cluster. */

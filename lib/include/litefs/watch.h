@@ -66,6 +66,7 @@ typedef struct litefs_event {
   litefs_position position;   /**< of a commit, with epoch 0; give it as `since` to resume */
   litefs_int64 time_ms;       /**< of a commit */
   int is_gap;                 /**< the commit ends the net effect of several transactions, or of losing some */
+  int is_failover; /**< a new primary's commit: any other that you have got with this TXID or above is lost */
 } litefs_event;
 
 typedef int (*litefs_event_function)(void* context, const litefs_event* event);

@@ -25,6 +25,7 @@ struct FeedTransaction {
   int64_t time_ms = 0;
   bool is_gap = false;       // it is the net effect of several transactions, or of losing some
   bool is_snapshot = false;  // it has all rows
+  bool is_failover = false;  // see follows_failover()
   std::map<std::string, Counts> tables{};
 };
 

@@ -1,5 +1,7 @@
 #include "operations/changes/debezium.h"
 
+#include <utility>
+
 #include "base/text.h"
 #include "base/time_parse.h"
 #include "env/clock.h"
@@ -47,7 +49,9 @@ Status Debezium::begin(const Json& event, bool is_first) {
   const std::string name = rows::json_text(database_);
   reset_tables_.clear();
   is_first_snapshot_ = is_first && event["snapshot"].is_true();
-  defaults_ = committed_defaults_;
+  waiting_ = committed_;
+  if (event["failover"].is_true() && waiting_.failover.empty())
+    waiting_.failover = R"(,"failover":)" + std::to_string(position.txid.value);
   source_ = R"("connector":"litefs","name":)" + name + R"(,"db":)" + name + R"(,"ts_ms":)" + std::to_string(time_ms) +
             R"(,"snapshot":")" + (event["snapshot"].is_true() ? "true" : "false") + R"(","txId":)" +
             std::to_string(position.txid.value) + R"(,"position":")" + position_text(position) + '"';
@@ -67,17 +71,18 @@ Result<std::string> Debezium::envelope(std::string_view op, std::string_view lin
     constexpr std::string_view kDefaults = R"(,"defaults":{)";
     const size_t at = line.find(kDefaults);
     const std::string_view members = at == line.npos ? "}" : line.substr(at + kDefaults.size());
-    if (members.size() > 1) rows::append_item(defaults_[name], ",", std::string(members.substr(0, members.size() - 1)));
+    if (members.size() > 1)
+      rows::append_item(waiting_.defaults[name], ",", std::string(members.substr(0, members.size() - 1)));
     return std::string();
   }
-  const auto added = defaults_.extract(name);
+  const auto added = waiting_.defaults.extract(name);
   const std::string defaults = added && is_row ? with_base64_blobs(R"(,"defaults":{)" + added.mapped() + "}") : "";
   if (op == "reset") reset_tables_.insert(name);
   if (op == "reset" && is_first_snapshot_) return std::string();
   const char letter = !is_row ? 't' : reset_tables_.contains(name) ? 'r' : op == "insert" ? 'c' : op[0];
   return "{" + (is_row ? with_base64_blobs(line.substr(rest + 1)) : R"("before":null,"after":null)") + defaults +
-         R"(,"source":{)" + source_ + place + R"(},"op":")" + letter + R"(","ts_ms":)" +
-         std::to_string(system_clock()->wall_ms()) + "}";
+         R"(,"source":{)" + source_ + place + std::exchange(waiting_.failover, {}) + R"(},"op":")" + letter +
+         R"(","ts_ms":)" + std::to_string(system_clock()->wall_ms()) + "}";
 }
 
 }  // namespace litefs::following

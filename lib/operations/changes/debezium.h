@@ -19,19 +19,23 @@ class Debezium {
   // Takes the event "begin" of the transaction whose events follow. `is_first`: the consumer has no rows yet.
   Status begin(const Json& event, bool is_first);
   // A transaction that begins and does not commit leaves no trace.
-  void commit() { committed_defaults_ = defaults_; }
+  void commit() { committed_ = waiting_; }
   // Empty if Debezium has no such event. `line` and the result have no line end.
   Result<std::string> envelope(std::string_view op, std::string_view line);
 
  private:
+  // What waits for the next envelope, as some consumers fail at an op that they do not know.
+  struct Waiting {
+    std::map<std::string, std::string> defaults;  // by table, the members of its events "columns"
+    std::string failover;                         // a member of "source"
+  };
+
   const std::string database_;
   std::string source_;                  // the members that all events of the transaction share
   std::set<std::string> reset_tables_;  // in this transaction, so their inserts may be of old rows
   bool is_first_snapshot_ = false;
-  // By table, the members of its events "columns". They wait for its next envelope, as some consumers fail at an op
-  // that they do not know.
-  std::map<std::string, std::string> defaults_;
-  std::map<std::string, std::string> committed_defaults_;
+  Waiting waiting_;
+  Waiting committed_;
 };
 
 }  // namespace litefs::following

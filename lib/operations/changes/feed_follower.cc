@@ -95,10 +95,12 @@ class FeedFollower {
   }
 
   Status take_commit(std::string_view line) {
-    position_ = Json::parse(line)["position"].text();
+    const Json event = Json::parse(line);
+    position_ = event["position"].text();
     if (position_.empty()) return no_feed();
     debezium_.commit();
-    const bool is_omitted = request_.omits_empty_transactions && !delivery_.has_open_transaction();
+    const bool is_omitted =
+        request_.omits_empty_transactions && !delivery_.has_open_transaction() && !event["failover"].is_true();
     if (!request_.is_debezium && !is_omitted) TRY(delivered_ = delivery_.add(line));
     return delivered_ = delivery_.commit(position_);
   }

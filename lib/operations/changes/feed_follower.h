@@ -15,9 +15,9 @@ struct FeedRequest {
   bool allows_snapshot = false;
   bool ends_at_present = false;
   bool is_debezium = false;
-  bool omits_empty_transactions = false;
-  bool waits_for_node = false;         // also if it has never answered
-  std::function<Status()> accepted{};  // is called each time that the node begins a stream
+  bool omits_empty_transactions = false;  // but for the first one after a failover
+  bool waits_for_node = false;            // also if it has never answered
+  std::function<Status()> accepted{};     // is called each time that the node begins a stream
 };
 
 // Succeeds only with `ends_at_present`. kCancelled after a stop.

@@ -184,6 +184,7 @@ class RowFollower {
       event.position = c_position(line["position"].text());
       event.time_ms = time.ok() ? time.value().wall_ms : 0;
       event.is_gap = line["gap"].is_true() ? 1 : 0;
+      event.is_failover = line["failover"].is_true() ? 1 : 0;
     }
     return end_.after(each_(context_, &event));
   }

@@ -161,6 +161,7 @@ class Transaction:
     is_snapshot: bool  # it has all rows: forget those that you have
     is_gap: bool  # it is the net effect of several commits, or of losing some in a failover
     changes: list[Change]
+    is_failover: bool = False  # a new primary's commit: any other that you have got with this TXID or above is lost
 
 
 @dataclass(frozen=True)

@@ -72,6 +72,7 @@ inline bool add_event(const litefs_event& event, ChangeMaker& maker, Transaction
   transaction.position = position_of(event.position);
   transaction.time = time_of(event.time_ms);
   transaction.is_gap = event.is_gap != 0;
+  transaction.is_failover = event.is_failover != 0;
   return true;
 }
 
@@ -92,7 +93,7 @@ inline void follow_rows(OpenedNode& node, const std::string& name, const Follow&
         if (event.kind == LITEFS_EVENT_READY) ready();
         if (!add_event(event, maker, transaction)) return;
         const Transaction whole = std::exchange(transaction, {});
-        if (follow.all_commits || whole.is_snapshot || !whole.changes.empty()) receive(whole);
+        if (follow.all_commits || whole.is_snapshot || whole.is_failover || !whole.changes.empty()) receive(whole);
       });
 }
 
