@@ -10,8 +10,8 @@
 namespace litefs::changes {
 namespace {
 
-// A value is in the node's memory several times while it becomes a line, and the node must not be killed for that.
-constexpr uint64_t kValueBytesMax = 16u << 20;
+// A longer value goes from its pages to the row log in parts. It is the largest size of a page.
+constexpr uint64_t kValueBytesMax = 64u << 10;
 
 }  // namespace
 
@@ -47,18 +47,19 @@ std::string boundary_line(const char* op, const FeedTransaction& transaction) {
          (transaction.is_snapshot ? R"(,"snapshot":true})" : "}");
 }
 
-Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransaction& transaction,
-                    const std::function<Status(const std::string&)>& take) {
-  change.before.value_bytes_max = change.after.value_bytes_max = kValueBytesMax;
+Status decode_lines(rows::Decoder& decoder, const rows::PageChange& change, FeedTransaction& transaction,
+                    const TakeLine& take_text) {
+  const auto take = [&](const std::string& line) { return take_text(line, true); };
+  const rows::TakeText take_part = [&](const std::string& part) { return take_text(part, false); };
   if (transaction.is_snapshot) TRY(take(R"({"op":"snapshot"})"));
   const auto take_table = [&](const rows::TableChange& table) -> Status {
     transaction.tables.try_emplace(table.table.name());
     return take(TRY(rows::json_of_table(table)));
   };
-  const auto take_row = [&](const rows::RowChange& row) {
+  const auto take_row = [&](const rows::RowChange& row) -> Status {
     FeedTransaction::Counts& counts = transaction.tables[row.table.name()];
     ++(!row.before ? counts.inserted : row.after ? counts.updated : counts.deleted);
-    return take(rows::json_of_row(row));
+    return take(TRY(rows::json_in_parts(row, change, take_part)));
   };
   const auto take_unreadable = [&](const rows::TableLayout& table) {
     transaction.tables.try_emplace(table.name());
@@ -71,7 +72,8 @@ Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransac
                                  .row = take_row,
                                  .needs_dropped_rows = false,
                                  .keeps_keys = true,
-                                 .unreadable = take_unreadable});
+                                 .unreadable = take_unreadable,
+                                 .value_bytes_max = kValueBytesMax});
 }
 
 bool LineFilter::is_wanted(std::string_view line) const {

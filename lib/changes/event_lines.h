@@ -45,10 +45,12 @@ inline bool follows_failover(const Position& former, const Position& next) {
 // `op` is "begin" or "commit". Lines have no line end here.
 std::string boundary_line(const char* op, const FeedTransaction& transaction);
 std::string boundary_start(const char* op, const Position& position);
+// A long line comes in parts.
+using TakeLine = std::function<Status(const std::string& text, bool ends_line)>;
 // Gives the lines between those two, and counts the rows in `transaction`. A change of an unreadable table gives an
 // error line, which ends the streams that want this table.
-Status decode_lines(rows::Decoder& decoder, rows::PageChange change, FeedTransaction& transaction,
-                    const std::function<Status(const std::string&)>& take);
+Status decode_lines(rows::Decoder& decoder, const rows::PageChange& change, FeedTransaction& transaction,
+                    const TakeLine& take_text);
 
 // Turns the row log's text into what one client has asked for.
 class LineFilter {

@@ -30,8 +30,8 @@ Result<std::shared_ptr<RowLog>> write_snapshot(FeedDirectory& directory, const C
   rows::Decoder decoder(decoder_settings(TableChoice::of(options), snapshot->tables));
   FeedTransaction all{.position = head.position, .time_ms = head.time_ms, .is_snapshot = true};
   TRY(rows->begin(all));
-  TRY(decode_lines(decoder, {.after = pages}, all, [&](const std::string& line) {
-    return snapshot.use_count() == 1 ? Error(ErrorCode::kCancelled, "the client has gone") : rows->add(line);
+  TRY(decode_lines(decoder, {.after = pages}, all, [&](const std::string& text, bool ends_line) {
+    return snapshot.use_count() == 1 ? Error(ErrorCode::kCancelled, "the client has gone") : rows->add(text, ends_line);
   }));
   rows->commit(all);
   TRY(rows->flush());

@@ -135,21 +135,23 @@ Status RowLog::begin(const FeedTransaction& transaction) {
   const bool leads_back = transaction.position.txid <= newest_.position.txid;
   if (ends_segment_ || leads_back || written_bytes_ - last_.offset_bytes > bytes_max) TRY(rotate());
   ends_segment_ = leads_back;
-  return add(boundary_line("begin", transaction));
+  is_within_line_ = false;
+  return add(boundary_line("begin", transaction), true);
 }
 
-Status RowLog::add(const std::string& line) {
+Status RowLog::add(const std::string& text, bool ends_line) {
+  const bool is_whole = !std::exchange(is_within_line_, !ends_line) && ends_line;
   const auto fits = [&] {
-    return committed_.size() + open_.size() + line.size() < kBlockTextBytesMax - kCommitBytesMax;
+    return is_whole && committed_.size() + open_.size() + text.size() < kBlockTextBytesMax - kCommitBytesMax;
   };
   if (!fits()) TRY(flush());
   if (!fits()) TRY(spill(std::exchange(open_, {})));
   if (fits()) {
-    open_.append(line).append("\n");
+    open_.append(text).append("\n");
     return {};
   }
-  TRY(spill(line));
-  return spill("\n");
+  TRY(spill(text));
+  return spill(ends_line ? "\n" : "");
 }
 
 void RowLog::commit(const FeedTransaction& transaction) {

@@ -55,7 +55,7 @@ class RowLog {
 
   // A transaction is begin(), its lines, and then commit() or abort(). After an error the earlier ones are kept.
   Status begin(const FeedTransaction& transaction);
-  Status add(const std::string& line);
+  Status add(const std::string& text, bool ends_line);
   void commit(const FeedTransaction& transaction);
   void abort();
   // Shows what is committed to the readers.
@@ -102,6 +102,7 @@ class RowLog {
   std::string committed_;       // lines that are not written yet
   std::string open_;            // the same, of the open transaction
   Head newest_;                 // without its offset
+  bool is_within_line_ = false;
   bool ends_segment_ = false;
   uint64_t bytes_max_ = options_.log_bytes_max;  // less on a small disk
 

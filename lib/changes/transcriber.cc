@@ -90,7 +90,7 @@ Status Transcriber::decode(rows::PageChange change, FeedTransaction& transaction
   }
   if (state_.tables != tables_) decoder_->change_settings(decoder_settings(tables_));
   TRY(log_->begin(transaction));
-  return decode_lines(*decoder_, change, transaction, [this](const std::string& line) { return log_->add(line); });
+  return decode_lines(*decoder_, change, transaction, std::bind_front(&RowLog::add, log_.get()));
 }
 
 Result<std::shared_ptr<const rows::Schema>> Transcriber::schema() {

@@ -99,29 +99,53 @@ Result<Pgno> TreeReader::next_overflow(Pgno pgno) const {
   return load_be32(bytes.data());
 }
 
-Result<Row> TreeReader::record(const Cell& cell) const {
-  if (cell.overflow == 0) return parse_record(cell.local, encoding_);
-  Bytes page;
-  ByteView rest = cell.local;
-  Pgno following = cell.overflow;
-  uint64_t left_bytes = cell.payload_bytes;
-  const auto next = [&](size_t count) -> Result<Bytes> {
-    if (count > left_bytes) return malformed_record();
-    left_bytes -= count;
+// A payload, from some bytes in memory on through its overflow pages.
+class TreeReader::Chain final : public RecordStream {
+ public:
+  Chain(const TreeReader& reader, ByteView first, Pgno following, uint64_t size_bytes)
+      : reader_(reader), rest_(first), following_(following), left_bytes_(size_bytes) {}
+
+  Result<Bytes> next(size_t count) override {
+    if (count > left_bytes_) return malformed_record();
+    left_bytes_ -= count;
     Bytes part;
     for (part.reserve(count); part.size() < count;) {
-      if (rest.empty()) {
-        TRY(read(following, page));
-        following = load_be32(page.data());
-        rest = ByteView(page).first(usable_bytes_).subspan(kPointerBytes);
+      if (rest_.empty()) {
+        TRY(reader_.read(following_, page_));
+        following_ = load_be32(page_.data());
+        rest_ = ByteView(page_).first(reader_.usable_bytes_).subspan(kPointerBytes);
       }
-      const size_t taken = std::min(count - part.size(), rest.size());
-      ByteWriter(part).bytes(rest.first(taken));
-      rest = rest.subspan(taken);
+      const size_t taken = std::min(count - part.size(), rest_.size());
+      ByteWriter(part).bytes(rest_.first(taken));
+      rest_ = rest_.subspan(taken);
     }
     return part;
-  };
-  return parse_large_record(next, encoding_, pages_->value_bytes_max);
+  }
+
+  // In the form of an overflow page.
+  void add_place(std::string& to) const override {
+    for (const int shift : {24, 16, 8, 0}) to += static_cast<char>(following_ >> shift);
+    to.append(rest_.begin(), rest_.end());
+  }
+
+ private:
+  const TreeReader& reader_;
+  Bytes page_;
+  ByteView rest_;
+  Pgno following_;
+  uint64_t left_bytes_;
+};
+
+Result<Row> TreeReader::record(const Cell& cell, uint64_t value_bytes_max) const {
+  if (cell.overflow == 0) return parse_record(cell.local, encoding_);
+  Chain chain(*this, cell.local, cell.overflow, cell.payload_bytes);
+  return parse_large_record(chain, encoding_, value_bytes_max);
+}
+
+Status TreeReader::read_omitted(const Value& value, const TakeText& take) const {
+  const Omission omitted = Omission::of(value);
+  Chain chain(*this, omitted.place.subspan(kPointerBytes), load_be32(omitted.place.data()), omitted.size_bytes());
+  return read_omitted_value(chain, omitted, encoding_, pages_->page_size, take);
 }
 
 }  // namespace litefs::rows

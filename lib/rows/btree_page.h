@@ -20,7 +20,6 @@ struct Pages {
   uint32_t page_size = 0;
   Pgno size_pages = 0;
   std::function<Status(Pgno, MutableByteView)> read{};
-  uint64_t value_bytes_max = INT32_MAX;  // see parse_large_record(); at least a page
 };
 
 struct Cell {
@@ -52,9 +51,14 @@ class TreeReader {
   Result<std::shared_ptr<const TreePage>> page(Pgno pgno, bool has_rowid) const;
   uint64_t overflow_pages(const Cell& cell) const;
   Result<Pgno> next_overflow(Pgno pgno) const;
-  Result<Row> record(const Cell& cell) const;
+  // A value over `value_bytes_max`, which is at least a page, stays in the pages as kOmitted.
+  Result<Row> record(const Cell& cell, uint64_t value_bytes_max = INT32_MAX) const;
+  // Gives the bytes of such a value in parts, which do not end within a character.
+  Status read_omitted(const Value& value, const TakeText& take) const;
 
  private:
+  class Chain;
+
   explicit TreeReader(const Pages& pages) : pages_(&pages) {}
   Status read(Pgno pgno, Bytes& bytes) const;
   bool parse_cell(ByteView bytes, bool has_rowid, Cell& cell) const;

@@ -100,7 +100,8 @@ Status Decoder::decode_tree(const Readers& readers, const Table& before, const T
     const WalkedPages now = TRY(map_.walk_new(readers.after, after.tree));
     const WalkedPages old = TRY(map_.walk_old(readers.before, before.tree));
     if (!sink.row || !layout.readable().ok()) return {};
-    return compare_trees({map_, layout, old, now, sink.needs_values, sink.keeps_keys, scratch_}, sink.row);
+    return compare_trees({map_, layout, old, now, sink.needs_values, sink.keeps_keys, scratch_, sink.value_bytes_max},
+                         sink.row);
   }();
   if (decoded.ok() && sink.row && !layout.readable().ok()) return sink.unreadable(layout);
   if (!decoded.ok() && decoded.error().code() == ErrorCode::kUnsupported)

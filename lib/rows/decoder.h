@@ -43,6 +43,7 @@ struct ChangeSink {
   bool keeps_keys = false;
   // Comes in place of kCreated and the rows, if a table that is not readable() may have changed.
   std::function<Status(const TableLayout&)> unreadable = [](const TableLayout& of) { return of.readable(); };
+  uint64_t value_bytes_max = INT32_MAX;  // see TreeReader::record()
 };
 
 struct PageChange {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <utility>
 
 #include "base/utf8.h"
 
@@ -12,6 +13,9 @@ namespace {
 constexpr size_t kBriefBytesMax = 60;
 // SQLite's expressions may be a thousand deep.
 constexpr size_t kJoinedPartsMax = 30;
+constexpr size_t kPartBytesMin = 128u << 10;
+// A client of the feed holds a whole line.
+constexpr uint64_t kShownBytesMax = 16u << 20;
 
 std::string hex_text(std::string_view bytes) {
   std::string hex(2 * bytes.size(), 0);
@@ -89,25 +93,58 @@ std::string json_value(const Value& value) {
     case Value::Type::kText:
       return is_valid_utf8(value.bytes) ? json_text(value.bytes) : R"({"text":")" + hex_text(value.bytes) + "\"}";
     case Value::Type::kOmitted: {
-      const size_t space = value.bytes.find(' ');
-      return R"({"omitted":)" + value.bytes.substr(0, space) + R"(,"hash":")" + value.bytes.substr(space + 1) + "\"}";
+      const Omission omitted = Omission::of(value);
+      return R"({"omitted":)" + std::to_string(omitted.size_bytes()) + R"(,"hash":")" + hex16(omitted.hash) + "\"}";
     }
     case Value::Type::kBlob: break;
   }
   return R"({"blob":")" + hex_text(value.bytes) + "\"}";
 }
 
-std::string json_columns(const TableLayout& table, const Row* row, size_t first = 0) {
-  if (!row) return "null";
-  std::string json = "{";
-  for (size_t i = first; i < row->size(); ++i)
-    json.append(i == first ? "" : ",")
-        .append(json_text(table.columns()[i].name))
-        .append(":")
-        .append(json_value((*row)[i]));
-  json += '}';
-  return json;
-}
+// A line of JSON. With `take` it keeps only its last part.
+struct JsonLine {
+  std::string text;
+  const TakeText& take;
+
+  Status pass_on() { return !take || text.size() < kPartBytesMin ? Status() : take(std::exchange(text, {})); }
+
+  Status add_omitted(const Value& value, const Pages& pages) {
+    const TreeReader reader = TRY(TreeReader::open(pages));
+    const bool is_text = Omission::of(value).is_text();
+    bool is_string = is_text;
+    const auto check_part = [&](const std::string& part) {
+      is_string = is_string && is_valid_utf8(part);
+      return Status();
+    };
+    const auto add_part = [&](const std::string& part) {
+      const std::string json = is_string ? json_text(part) : hex_text(part);
+      text += is_string ? std::string_view(json).substr(1, json.size() - 2) : json;
+      return pass_on();
+    };
+    if (is_text) TRY(reader.read_omitted(value, check_part));
+    text += is_string ? "\"" : is_text ? R"({"text":")" : R"({"blob":")";
+    TRY(reader.read_omitted(value, add_part));
+    text += is_string ? "\"" : "\"}";
+    return {};
+  }
+
+  Status add_columns(const TableLayout& table, const Row* row, const Pages& pages, size_t first = 0) {
+    text += row ? "{" : "null";
+    if (!row) return {};
+    for (size_t i = first; i < row->size(); ++i) {
+      const Value& value = (*row)[i];
+      text.append(i == first ? "" : ",").append(json_text(table.columns()[i].name)).append(":");
+      if (take && value.type == Value::Type::kOmitted && Omission::of(value).size_bytes() <= kShownBytesMax) {
+        TRY(add_omitted(value, pages));
+      } else {
+        text += json_value(value);
+      }
+      TRY(pass_on());
+    }
+    text += '}';
+    return {};
+  }
+};
 
 std::string json_head(const std::string& op, const TableLayout& table) {
   return R"({"op":")" + op + R"(","table":)" + json_text(table.name());
@@ -201,14 +238,17 @@ std::string json_text(const std::string& text) {
   return json;
 }
 
-std::string json_of_row(const RowChange& change) {
+std::string json_of_row(const RowChange& change) { return json_in_parts(change, {}, {}).value(); }
+
+Result<std::string> json_in_parts(const RowChange& change, const PageChange& pages, const TakeText& take) {
   const TableLayout& table = change.table;
-  return json_head(!change.before ? "insert"
-                   : change.after ? "update"
-                                  : "delete",
-                   table) +
-         R"(,"rowid":)" + (table.has_rowid() ? std::to_string(change.rowid) : "null") + R"(,"before":)" +
-         json_columns(table, change.before) + R"(,"after":)" + json_columns(table, change.after) + "}";
+  const char* const op = !change.before ? "insert" : change.after ? "update" : "delete";
+  const std::string rowid = table.has_rowid() ? std::to_string(change.rowid) : "null";
+  JsonLine line{json_head(op, table) + R"(,"rowid":)" + rowid + R"(,"before":)", take};
+  TRY(line.add_columns(table, change.before, pages.before));
+  line.text += R"(,"after":)";
+  TRY(line.add_columns(table, change.after, pages.after));
+  return std::move(line.text += '}');
 }
 
 Result<std::string> json_of_table(const TableChange& change) {
@@ -222,8 +262,10 @@ Result<std::string> json_of_table(const TableChange& change) {
   }
   Row defaults(table.columns().size());
   for (size_t i = change.former_columns; i < defaults.size(); ++i) defaults[i] = TRY(table.default_of(i));
-  return json_head("columns", table) + sql + R"(,"defaults":)" + json_columns(table, &defaults, change.former_columns) +
-         "}";
+  const TakeText none;
+  JsonLine line{json_head("columns", table) + sql + R"(,"defaults":)", none};
+  TRY(line.add_columns(table, &defaults, {}, change.former_columns));
+  return line.text + "}";
 }
 
 }  // namespace litefs::rows

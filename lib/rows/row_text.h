@@ -28,6 +28,9 @@ std::string json_text(const std::string& text);
 // One object each, without a line end.
 std::string json_of_row(const RowChange& change);
 Result<std::string> json_of_table(const TableChange& change);
+// As json_of_row(), in bounded memory. The row's omitted values are read from the pages, but one of over 16 MiB is
+// {"omitted": BYTES, "hash": HEX}. Answers the end of the text; `take` gets any parts before that.
+Result<std::string> json_in_parts(const RowChange& change, const PageChange& pages, const TakeText& take);
 
 // Appends `item`, behind `separator` unless it is the first.
 inline void append_item(std::string& list, const char* separator, const std::string& item) {

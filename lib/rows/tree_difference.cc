@@ -30,10 +30,10 @@ class CellCursor {
     return {};
   }
 
-  Result<Row> row(const TableLayout& table) const {
-    Result<Row> record = pages_.reader->record(*cell_);
+  Result<Row> row(const TreeComparison& trees) const {
+    Result<Row> record = pages_.reader->record(*cell_, trees.value_bytes_max);
     if (!record.ok()) return record.error().with_context("page " + std::to_string(pgno()));
-    return table.row_of(cell_->rowid, std::move(record).value());
+    return trees.table.row_of(cell_->rowid, std::move(record).value());
   }
 
  private:
@@ -65,10 +65,10 @@ Status merge_in_order(const TreeComparison& trees, bool gives_deletions, const T
   while (const Cell* const cell = leading.cell()) {
     while (other.cell() && other.cell()->rowid < cell->rowid) TRY(other.advance());
     if (!other.cell() || other.cell()->rowid != cell->rowid) {
-      const Row row = trees.needs_values ? TRY(leading.row(trees.table)) : Row();
+      const Row row = trees.needs_values ? TRY(leading.row(trees)) : Row();
       TRY(take({trees.table, cell->rowid, gives_deletions ? &row : nullptr, gives_deletions ? nullptr : &row}));
     } else if ((!gives_deletions || watches_keys) && !cancel_each_other(trees, *old.cell(), *now.cell())) {
-      const Row before = TRY(old.row(trees.table)), after = TRY(now.row(trees.table));
+      const Row before = TRY(old.row(trees)), after = TRY(now.row(trees));
       if (watches_keys && trees.table.key_of(before) != trees.table.key_of(after)) {
         TRY(take({trees.table, cell->rowid, gives_deletions ? &before : nullptr, gives_deletions ? nullptr : &after}));
       } else if (!gives_deletions && before != after) {
@@ -105,8 +105,10 @@ Status pair_by_key(const TreeComparison& trees, const TakeRow& take) {
       TRY(cursor.advance());
       if (!cursor.cell()) break;
       if (cancelled.contains(cursor.cell())) continue;
-      const Row row = TRY(cursor.row(trees.table));
-      TRY(pairs.add(0, pack_row(trees.table.key_of(row)), is_old ? &row : nullptr, is_old ? nullptr : &row));
+      const Row row = TRY(cursor.row(trees));
+      Row key = trees.table.key_of(row);
+      for (Value& value : key) value.bytes.resize(value.content().size());
+      TRY(pairs.add(0, pack_row(key), is_old ? &row : nullptr, is_old ? nullptr : &row));
     }
   }
   for (const bool gives_deletions : {true, false}) {

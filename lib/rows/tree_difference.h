@@ -34,6 +34,7 @@ struct TreeComparison {
   bool needs_values;                 // else inserted and deleted rows may be given empty
   bool keeps_keys;                   // as in ChangeSink
   std::optional<RowPairs>& scratch;  // made when it is first needed
+  uint64_t value_bytes_max;          // as in ChangeSink
 };
 
 // Gives the deletions first.

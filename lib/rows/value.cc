@@ -10,6 +10,8 @@ namespace {
 
 // SQLite's highest limit of columns. The key of a WITHOUT ROWID table may repeat some.
 constexpr size_t kRecordValuesMax = 2 * 32767;
+// The serial type and the hash.
+constexpr size_t kOmissionHeadBytes = 16;
 constexpr uint64_t kSignBit = uint64_t{1} << 63;
 
 int64_t signed_big_endian(ByteView bytes) {
@@ -57,17 +59,41 @@ uint64_t size_of_serial_type(uint64_t type) {
   return type < 12 ? kSizes[type] : (type - 12) / 2;
 }
 
-Result<Value> omit_value(const std::function<Result<Bytes>(size_t)>& next, uint64_t size) {
+// Clients of the feed see the hash.
+Result<Value> omit_value(RecordStream& record, uint64_t type) {
   constexpr uint64_t kPartBytes = 64u << 10;
+  Value value{Value::Type::kOmitted, 0, std::string(kOmissionHeadBytes, 0)};
+  record.add_place(value.bytes);
   Checksum hash;
-  for (uint64_t at = 0; at < size; at += kPartBytes) {
-    const Bytes part = TRY(next(std::min(kPartBytes, size - at)));
+  for (uint64_t at = 0, size = size_of_serial_type(type); at < size; at += kPartBytes) {
+    const Bytes part = TRY(record.next(std::min(kPartBytes, size - at)));
     hash ^= page_hash(static_cast<Pgno>(2 + at / kPartBytes), part);
   }
-  return Value{Value::Type::kOmitted, 0, std::to_string(size) + " " + hex16(hash.value)};
+  store_le64(reinterpret_cast<uint8_t*>(value.bytes.data()), type);
+  store_le64(reinterpret_cast<uint8_t*>(value.bytes.data()) + 8, hash.value);
+  return value;
+}
+
+// How many bytes at the end may belong to a character that goes on.
+size_t unfinished_bytes(ByteView text, TextEncoding encoding) {
+  if (encoding != TextEncoding::kUtf8)
+    return (text[text.size() - (encoding == TextEncoding::kUtf16be ? 2 : 1)] & 0xfc) == 0xd8 ? 2 : 0;
+  for (size_t back = 1; back <= std::min<size_t>(3, text.size()); ++back) {
+    if (text[text.size() - back] >= 0xc0) return back;
+  }
+  return 0;
 }
 
 }  // namespace
+
+std::string_view Value::content() const {
+  return {bytes.data(), type == Type::kOmitted ? kOmissionHeadBytes : bytes.size()};
+}
+
+Omission Omission::of(const Value& value) {
+  const ByteView bytes = as_bytes(value.bytes);
+  return {load_le64(bytes.data()), load_le64(&bytes[8]), bytes.subspan(kOmissionHeadBytes)};
+}
 
 Error malformed_record() { return {ErrorCode::kCorrupt, "a row's record is malformed"}; }
 
@@ -101,31 +127,38 @@ Result<Row> parse_record(ByteView record, TextEncoding encoding) {
   return row;
 }
 
-Result<Row> parse_large_record(const std::function<Result<Bytes>(size_t)>& next, TextEncoding encoding,
-                               uint64_t value_bytes_max) {
+Result<Row> parse_large_record(RecordStream& record, TextEncoding encoding, uint64_t value_bytes_max) {
   constexpr size_t kVarintBytesMax = 9;
   Bytes first;
-  uint64_t header_bytes = 0;
-  for (ByteView read; !take_varint(read, header_bytes); read = first) first.push_back(TRY(next(1))[0]);
+  uint64_t header_bytes = 0, type = 0;
+  for (ByteView read; !take_varint(read, header_bytes); read = first) first.push_back(TRY(record.next(1))[0]);
   if (header_bytes < first.size() || header_bytes > kRecordValuesMax * kVarintBytesMax) return malformed_record();
-  const Bytes header = TRY(next(header_bytes - first.size()));
-  const uint64_t kept_max = 4 * value_bytes_max;
-  uint64_t type = 0, kept = 0;
+  const Bytes header = TRY(record.next(header_bytes - first.size()));
   Row row;
   for (ByteView types = header; !types.empty();) {
     if (!take_varint(types, type) || row.size() == kRecordValuesMax) return malformed_record();
-    const uint64_t size = size_of_serial_type(type);
-    if (size > value_bytes_max) {
-      row.push_back(TRY(omit_value(next, size)));
+    if (size_of_serial_type(type) > value_bytes_max) {
+      row.push_back(TRY(omit_value(record, type)));
       continue;
     }
-    kept += size;
-    if (kept > kept_max)
-      return Error(ErrorCode::kUnsupported, "a row is over the limit of " + std::to_string(kept_max) + " bytes");
-    const Bytes bytes = TRY(next(size));
+    const Bytes bytes = TRY(record.next(size_of_serial_type(type)));
     row.push_back(value_of_serial_type(type, bytes, encoding));
   }
   return row;
+}
+
+Status read_omitted_value(RecordStream& record, const Omission& value, TextEncoding encoding, size_t part_bytes,
+                          const TakeText& take) {
+  Bytes part;
+  for (uint64_t left = value.size_bytes(); left > 0;) {
+    const Bytes more = TRY(record.next(std::min<uint64_t>(part_bytes, left)));
+    left -= more.size();
+    ByteWriter(part).bytes(more);
+    const size_t held = left > 0 && value.is_text() ? unfinished_bytes(part, encoding) : 0;
+    TRY(take(value_of_serial_type(value.serial_type, ByteView(part).first(part.size() - held), encoding).bytes));
+    part.erase(part.begin(), part.end() - static_cast<ptrdiff_t>(held));
+  }
+  return {};
 }
 
 std::string pack_row(const Row& row) {

@@ -17,7 +17,7 @@ namespace litefs::rows {
 
 // Two values are equal if their types and bits are: 1 is not 1.0, and no collation applies.
 struct Value {
-  // kOmitted stands for a text or blob that parse_large_record() has left out. Its bytes are "SIZE HASH".
+  // kOmitted stands for a text or blob that parse_large_record() has left in its pages. Its bytes are an Omission's.
   enum class Type : uint8_t { kNull, kInteger, kReal, kText, kBlob, kOmitted };
 
   Type type = Type::kNull;
@@ -31,10 +31,37 @@ struct Value {
 
   bool is_null() const { return type == Type::kNull; }
   double as_real() const { return std::bit_cast<double>(number); }
-  bool operator==(const Value&) const = default;
+  // Its bytes, without the place of an omitted value.
+  std::string_view content() const;
+  bool operator==(const Value& other) const {
+    return type == other.type && number == other.number && content() == other.content();
+  }
 };
 
 using Row = std::vector<Value>;
+
+// What is known of an omitted value.
+struct Omission {
+  uint64_t serial_type = 0;
+  uint64_t hash = 0;
+  ByteView place{};  // within the value
+
+  static Omission of(const Value& value);
+  uint64_t size_bytes() const { return (serial_type - 12) / 2; }
+  bool is_text() const { return serial_type % 2 == 1; }
+};
+
+// A record that is not in memory.
+class RecordStream {
+ public:
+  virtual ~RecordStream() = default;
+  // So many more bytes. kCorrupt: the record ends before that.
+  virtual Result<Bytes> next(size_t count) = 0;
+  // Appends what another stream needs to go on from here.
+  virtual void add_place(std::string& to) const = 0;
+};
+
+using TakeText = std::function<Status(const std::string&)>;
 
 // As in the database's header.
 enum class TextEncoding : uint32_t { kUtf8 = 1, kUtf16le = 2, kUtf16be = 3 };
@@ -44,10 +71,12 @@ bool take_varint(ByteView& bytes, uint64_t& value);
 Error malformed_record();
 // kCorrupt: the bytes are no record.
 Result<Row> parse_record(ByteView record, TextEncoding encoding);
-// The same in bounded memory: a value over `value_bytes_max` becomes kOmitted. `next` gives so many more bytes of the
-// record. kUnsupported: the other values together are over four times that limit.
-Result<Row> parse_large_record(const std::function<Result<Bytes>(size_t)>& next, TextEncoding encoding,
-                               uint64_t value_bytes_max);
+// The same in bounded memory: a value over `value_bytes_max` becomes kOmitted.
+Result<Row> parse_large_record(RecordStream& record, TextEncoding encoding, uint64_t value_bytes_max);
+// Gives the bytes that an omitted value would have had, from a stream at its place. No part ends within a character.
+// `part_bytes` is even.
+Status read_omitted_value(RecordStream& record, const Omission& value, TextEncoding encoding, size_t part_bytes,
+                          const TakeText& take);
 
 // For scratch files and keys: equal rows have equal bytes, and integers sort as their bytes do.
 std::string pack_row(const Row& row);

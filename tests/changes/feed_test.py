@@ -104,6 +104,22 @@ class Events(FeedCase):
         self.assertEqual([(row["v"]["omitted"], row["v"] == rows[0]["v"], row["w"]) for row in rows],
                          [(17_000_000, True, "a"), (17_000_000, True, "b"), (17_000_000, False, "b")])
 
+    def test_long_values_and_keys_come_exactly(self):
+        node, follower = self.followed()
+        text = "replace(hex(zeroblob(30000)), '00', 'é😀\"' || char(10, 155))"
+        node.sql("app.db", "CREATE TABLE u(k PRIMARY KEY, n, v) WITHOUT ROWID", f"INSERT INTO t VALUES({text})",
+                 f"INSERT INTO u VALUES({text}, 1, randomblob(200000)), (1, 1, CAST({text} || x'ff' AS TEXT))")
+        self.assertEqual(self.assert_follows(follower, node)["insert"], 3)
+        node.sql("app.db", "UPDATE u SET n = 'longer'", "DELETE FROM t WHERE x = 1", "VACUUM")
+        counts = self.assert_follows(follower, node)
+        self.assertEqual(counts["update"], 2)
+
+    def test_a_huge_row_does_not_stop_the_feed(self):
+        node, follower = self.followed()
+        node.sql("app.db", "CREATE TABLE big AS SELECT " + ", ".join(["zeroblob(14000000)"] * 5), insert(2))
+        self.assertEqual(len(events(node, f"since={follower.position}&tables=t")), 3)
+        self.assertEqual(feed_of(node)["transactions"][1]["tables"][0]["inserted"], 1)
+
     def test_a_new_page_size_a_deletion_and_a_new_database_are_transactions(self):
         self.way = "mount"
         node, follower = self.followed()

@@ -112,16 +112,17 @@ class Damage(FeedCase):
         node.configure(changes={"exclude-tables": "bad"}).start().sql("app.db", insert(1))
         self.assert_follows(Follower(), node, without=["bad"])
 
-    def test_a_row_beyond_the_limit_stops_the_feed_and_nothing_is_skipped(self):
+    def test_a_damaged_table_stops_the_feed_and_nothing_is_skipped(self):
         node, follower = self.followed()
-        node.sql("app.db", insert(2), "CREATE TABLE big AS SELECT " + ", ".join(["zeroblob(14000000)"] * 5))
-        node.sql("app.db", insert(3))
+        node.sql("app.db", insert(2), "BEGIN", "CREATE TABLE bad(x)", "CREATE INDEX i ON bad(x)",
+                 "PRAGMA writable_schema=ON", "UPDATE sqlite_schema SET rootpage = 9 - rootpage WHERE rootpage > 3",
+                 "COMMIT", insert(3))
         until(lambda: not follower.catch_up(node) and follower.refusal[0] == 500)
-        self.assertRegex(follower.refusal[1], "the table big: .* the limit")
+        self.assertIn("the table bad is damaged", follower.refusal[1])
         self.assertEqual(len(follower.tables["t"].rows), 2)
         until(lambda: "changes.exclude-tables" in node.litefs("status").stdout)
         node.stop()
-        self.assert_follows(follower, node.configure(changes={"exclude-tables": "big"}).start(), without=["big"])
+        self.assert_follows(follower, node.configure(changes={"exclude-tables": "bad"}).start(), without=["bad"])
 
 
 class Room(FeedCase):
