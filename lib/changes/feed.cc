@@ -23,21 +23,6 @@ constexpr int kPauseForWork = 10;
 // A new database with a longer log is probably an old one that was copied in. Its rows are no news.
 constexpr uint64_t kNewLogBytesMax = 16u << 20;
 
-Result<std::shared_ptr<RowLog>> write_snapshot(FeedDirectory& directory, const ChangesOptions& options,
-                                               const rows::Pages& pages, const RowLog::Head& head,
-                                               const std::shared_ptr<RowSnapshot>& snapshot) {
-  std::shared_ptr<RowLog> rows = TRY(RowLog::scratch(directory, options));
-  rows::Decoder decoder(decoder_settings(TableChoice::of(options), snapshot->tables));
-  FeedTransaction all{.position = head.position, .time_ms = head.time_ms, .is_snapshot = true};
-  TRY(rows->begin(all));
-  TRY(decode_lines(decoder, {.after = pages}, all, [&](const std::string& text, bool ends_line) {
-    return snapshot.use_count() == 1 ? Error(ErrorCode::kCancelled, "the client has gone") : rows->add(text, ends_line);
-  }));
-  rows->commit(all);
-  TRY(rows->flush());
-  return rows;
-}
-
 }  // namespace
 
 Feed::Feed(Node& node, const Settings& settings)
@@ -301,7 +286,7 @@ Status Feed::start_snapshots() {
     snapshot_workers_.post([this, wanted, pages = pinned, head = transcriber_->log().head()]() mutable {
       if (const std::shared_ptr<RowSnapshot> snapshot = wanted.lock()) {
         snapshot->outcome = [&]() -> Status {
-          snapshot->rows = TRY(write_snapshot(directory_, options_, pages, head, snapshot));
+          snapshot->rows = TRY(own_events_.write(snapshot, pages, head));
           return {};
         }();
         snapshot->next_bytes = head.offset_bytes;

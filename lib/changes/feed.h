@@ -19,6 +19,7 @@
 #include "base/backoff.h"
 #include "changes/feed_board.h"
 #include "changes/feed_warnings.h"
+#include "changes/own_events.h"
 #include "changes/transcriber.h"
 #include "node/node.h"
 #include "node/output_gate.h"
@@ -45,7 +46,10 @@ class Feed {
   void stop(bool saves);
 
   // Any thread.
-  void cancel() { directory_.set_cancelled(true); }
+  void cancel() {
+    directory_.set_cancelled(true);
+    own_events_.cancel();
+  }
   FeedBoard& board() { return board_; }
   FeedStatus status();
 
@@ -88,6 +92,7 @@ class Feed {
   WorkerPool& snapshot_workers_;
   FeedWarnings& warnings_;
   FeedDirectory directory_;
+  OwnEvents own_events_{node_, directory_, name_};
   FeedBoard board_;
   FeedBoard::View view_;
   std::shared_ptr<Database> database_;

@@ -18,9 +18,11 @@ uint64_t FeedBoard::ask_to_catch_up() {
   return number;
 }
 
-std::shared_ptr<RowSnapshot> FeedBoard::ask_for_snapshot(const std::vector<std::string>& tables) {
+std::shared_ptr<RowSnapshot> FeedBoard::ask_for_snapshot(const std::vector<std::string>& tables,
+                                                         const std::optional<Position>& since) {
   auto snapshot = std::make_shared<RowSnapshot>();
   snapshot->tables = tables;
+  snapshot->since = since;
   {
     MutexLock lock(mutex_);
     std::erase_if(snapshots_, [](const auto& one) { return one.expired(); });

@@ -17,9 +17,11 @@
 
 namespace litefs::changes {
 
-// All rows of one position, for one client. The work on it ends if the client drops it.
+// All rows of one position, or the transactions that lead there, for one client. The work on it ends if the client
+// drops it.
 struct RowSnapshot {
   std::vector<std::string> tables;
+  std::optional<Position> since;     // nothing: all rows
   std::atomic<bool> is_done{false};  // the rest is set before this
   Status outcome;
   std::shared_ptr<RowLog> rows;
@@ -50,7 +52,8 @@ class FeedBoard {
   std::vector<FeedTransaction> recent();
   // Once View::answered has reached the result, the row log has all that this node had before the call.
   uint64_t ask_to_catch_up();
-  std::shared_ptr<RowSnapshot> ask_for_snapshot(const std::vector<std::string>& tables);
+  std::shared_ptr<RowSnapshot> ask_for_snapshot(const std::vector<std::string>& tables,
+                                                const std::optional<Position>& since);
 
   // For the feed.
   void show(const View& view);

@@ -103,18 +103,27 @@ Result<FeedStream::Piece> FeedReader::resume(const FeedBoard::View& view) {
   const std::string text = position_text(since);
   if (view.answered < asked_ || (is_ahead && !had_all_))
     return wait_to_start(view, "this node's feed has not reached " + text + " yet");
+  refusal_ = found.ok() ? refuse_since(*view.log) : found.error();
+  if (node_.environment().backup) {
+    log_ = view.log;
+    snapshot_ = board_->ask_for_snapshot(request_.tables, since);
+    return Piece{Then::kUndecided};
+  }
   if (request_.wants_snapshot) return start_snapshot(view);
-  if (!found.ok()) return found.error();
-  if (const Position oldest = view.log->oldest(); since.txid < oldest.txid)
-    return Error(ErrorCode::kNotFound,
-                 text + " is older than this node's events, which follow " + position_text(oldest));
-  return Error(ErrorCode::kDiverged, text + " is not in this node's history: a failover has undone it, it lies in a " +
-                                         "gap, or it is of another database");
+  return refusal_.error();
+}
+
+Error FeedReader::refuse_since(RowLog& log) const {
+  const std::string text = position_text(*request_.since);
+  if (const Position oldest = log.oldest(); request_.since->txid < oldest.txid)
+    return {ErrorCode::kNotFound, text + " is older than this node's events, which follow " + position_text(oldest)};
+  return {ErrorCode::kDiverged, text + " is not in this node's history: a failover has undone it, it lies in a gap, " +
+                                    "or it is of another database"};
 }
 
 FeedStream::Piece FeedReader::start_snapshot(const FeedBoard::View& view) {
   log_ = view.log;
-  snapshot_ = board_->ask_for_snapshot(request_.tables);
+  snapshot_ = board_->ask_for_snapshot(request_.tables, std::nullopt);
   return {Then::kMore};
 }
 
@@ -125,6 +134,11 @@ Result<FeedStream::Piece> FeedReader::read_snapshot(const FeedBoard::View& view)
     return Piece{waited_ms() < kStartWaitMaxMs ? Then::kUndecided : Then::kWait};
   }
   if (const Status& outcome = snapshot_->outcome; !outcome.ok()) {
+    if (snapshot_->since && request_.wants_snapshot && view.log == log_) return start_snapshot(view);
+    if (snapshot_->since) {
+      return Error(outcome.error().code() == ErrorCode::kBusy ? ErrorCode::kBusy : refusal_.error().code(),
+                   refusal_.error().message() + ". Nor does the backup help: " + outcome.error().message());
+    }
     return Error(is_undecodable(outcome.error()) ? ErrorCode::kIo : ErrorCode::kBusy,
                  "the snapshot has failed: " + outcome.error().message());
   }

@@ -1,5 +1,5 @@
-// One client's way through a feed: it finds where to begin, and then reads a snapshot and the row log. It holds nothing
-// back, so a client that is too slow for the retention gets an error.
+// One client's way through a feed: it finds where to begin, and then reads its own events and the row log. It holds
+// nothing back, so a client that is too slow for the retention gets an error.
 //
 // Thread rule: one thread at a time.
 #pragma once
@@ -26,6 +26,7 @@ class FeedReader final : public FeedStream {
   Result<Piece> start(const FeedBoard::View& view);
   Result<Piece> resume(const FeedBoard::View& view);
   Piece start_snapshot(const FeedBoard::View& view);
+  Error refuse_since(RowLog& log) const;
   Result<Piece> wait_to_start(const FeedBoard::View& view, const std::string& reason) const;
   Result<Piece> read_snapshot(const FeedBoard::View& view);
   Result<Piece> read_log(const FeedBoard::View& view);
@@ -47,6 +48,7 @@ class FeedReader final : public FeedStream {
   bool had_all_ = false;         // has_all(), when that was asked
   std::shared_ptr<RowLog> log_;  // null until the start is found
   std::shared_ptr<RowSnapshot> snapshot_;
+  Status refusal_;       // of `since`, if the backup does not help
   RowLog::Place place_;  // in the snapshot, while there is one
   std::optional<uint64_t> end_bytes_;
 };

@@ -133,7 +133,7 @@ Status RowLog::rotate() {
 Status RowLog::begin(const FeedTransaction& transaction) {
   const uint64_t bytes_max = std::min(kSegmentBytesMax, bytes_max_ / kSegmentsMin);
   const bool leads_back = transaction.position.txid <= newest_.position.txid;
-  if (ends_segment_ || leads_back || written_bytes_ - last_.offset_bytes > bytes_max) TRY(rotate());
+  if (!scratch_ && (ends_segment_ || leads_back || written_bytes_ - last_.offset_bytes > bytes_max)) TRY(rotate());
   ends_segment_ = leads_back;
   is_within_line_ = false;
   return add(boundary_line("begin", transaction), true);

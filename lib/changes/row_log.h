@@ -48,7 +48,7 @@ class RowLog {
   // Forgets what is behind the state's end. If the files do not reach that far, the log begins anew there.
   static Result<std::shared_ptr<RowLog>> open(FeedDirectory& directory, const ChangesOptions& options,
                                               const FeedState& state);
-  // For one transaction, in a file without a name.
+  // For one client, in a file without a name.
   static Result<std::shared_ptr<RowLog>> scratch(FeedDirectory& directory, const ChangesOptions& options);
 
   RowLog(FeedDirectory& directory, const ChangesOptions& options) : directory_(directory), options_(options) {}

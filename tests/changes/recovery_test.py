@@ -9,6 +9,7 @@ import subprocess
 import threading
 
 from feed_case import FeedCase, answer, events, feed_of, fill
+from support.backed_up import sync
 from support.case import main
 from support.cluster import primary_of, write
 from support.follower import Follower
@@ -25,6 +26,10 @@ def files_of(node, pattern):
 def save(node):
     """A feed stores its state before it makes a snapshot."""
     events(node, "snapshot=true&tables=none")
+
+
+def without_times(lines):
+    return [{key: value for key, value in line.items() if key != "time"} for line in lines]
 
 
 def flip_byte(path, offset):
@@ -75,6 +80,48 @@ class Restarts(FeedCase):
         self.assertTrue(next(event for event in events(former, f"since={lost}") if event.get("gap"))["failover"])
         self.assertEqual((counts["gap"], counts.get("snapshot")), (1, None))
         self.assertEqual(answer(other, f"since={lost}").status, 409)
+
+
+class NewDisks(FeedCase):
+    def backed_up(self, node, **keys):
+        backup = {"url": f"file://{self.top}/store", "interval": "20ms", "stop-timeout": "10m"}
+        return node.configure(backup=backup | keys)
+
+    def test_a_cursor_goes_on_with_the_commits_of_the_backup(self):
+        node, follower = self.followed(self.backed_up(self.node()))
+        sync(node)
+        since = f"since={follower.position}"
+        node.sql("app.db", insert(2), "ALTER TABLE t ADD y DEFAULT 1", "UPDATE t SET y = zeroblob(200000)")
+        sent = without_times(events(node, since))
+        node.stop()
+        new = self.backed_up(self.node(), **{"restore-if-empty": True}).start()
+        self.assertTrue(without_times(events(new, since + "&snapshot=true")) == sent)
+        new.write("app.db", "DELETE FROM t")
+        sync(new)
+        self.assertEqual(self.assert_follows(follower, new),
+                         {"insert": 1, "columns": 1, "update": 2, "delete": 2, "commit": 4})
+        unknown = since[:-16] + "1"
+        self.assertEqual(answer(new, unknown).status, 410)
+        self.assertEqual(events(new, unknown + "&snapshot=true")[0], {"op": "snapshot"})
+        new.stop()
+        new.configure(changes={"retention": "1s"}).start()
+        until(lambda: "changes.retention" in answer(new, since).text)
+
+    def test_lost_commits_that_the_backup_has_are_taken_back(self):
+        (former, other), follower = self.pair(), Follower()
+        for node in other, former:
+            node.stop()
+            self.backed_up(node)
+        former.start()
+        sync(former)
+        former.write("app.db", insert(2), insert(3))
+        self.assert_follows(follower, former)
+        former.stop()
+        other.start(wait=False)
+        until(lambda: other.litefs("promote", "-force").returncode == 0)
+        other.write("app.db", insert(4))
+        sync(other)
+        self.assertEqual(self.assert_follows(follower, other), {"delete": 2, "insert": 1, "gap": 1, "commit": 1})
 
 
 class Damage(FeedCase):

@@ -19,8 +19,8 @@ namespace fs = std::filesystem;
 const std::vector<std::string> kRooms = {
     "base",      "preload",    "env",   "tls",     "auth",     "config", "json",       "http",
     "changelog", "sqlite",     "db",    "repl",    "lease",    "node",   "backup",     "sql",
-    "rows",      "changes",    "proxy", "web",     "services", "serve",  "embed",      "import",
-    "history",   "operations", "files", "migrate", "tools",    "bundle", "precompiled"};
+    "rows",      "history",    "changes", "proxy", "web",    "services", "serve",      "embed",
+    "import",    "operations", "files", "migrate", "tools",  "bundle",   "precompiled"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {
