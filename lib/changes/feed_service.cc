@@ -128,6 +128,7 @@ void FeedService::run() {
     // This thread looks at the queue next, so the other one need not be woken.
     entry->due = std::max(runtime_.now(), entry->is_woken ? std::min(due, entry->earliest) : due);
     queue_.emplace(entry->due, entry);
+    turn_ended_.notify_all();
   }
 }
 
@@ -155,6 +156,26 @@ Result<std::shared_ptr<FeedStream>> FeedService::open(const FeedRequest& request
 void FeedService::set_listener(Listener listener) {
   MutexLock lock(listener_mutex_);
   listener_ = std::move(listener);
+}
+
+// The caller takes the feed's next turn.
+Status FeedService::while_closed(const std::string& database, const std::function<Status()>& work) {
+  if (!find(database)) return work();
+  Entry* entry = nullptr;
+  {
+    MutexLock lock(mutex_);
+    entry = &entries_[database];
+    while (entry->is_running) turn_ended_.wait(mutex_);
+    queue_.erase({entry->due, entry});
+    entry->is_running = true;
+  }
+  entry->feed->stop(false);
+  Status done = work();
+  MutexLock lock(mutex_);
+  entry->is_running = false;
+  schedule(*entry, runtime_.now());
+  turn_ended_.notify_all();
+  return done;
 }
 
 std::vector<FeedStatus> FeedService::statuses() {

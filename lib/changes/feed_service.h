@@ -31,6 +31,7 @@ class FeedService final : public FeedControl, private NodeWatcher {
 
   Result<std::shared_ptr<FeedStream>> open(const FeedRequest& request) override;
   void set_listener(Listener listener) override;
+  Status while_closed(const std::string& database, const std::function<Status()>& work) override;
   std::vector<FeedStatus> statuses() override;
   std::optional<FeedStatus> trouble() override;
   std::vector<FeedWarning> warnings() override { return warnings_.current(); }
@@ -65,6 +66,7 @@ class FeedService final : public FeedControl, private NodeWatcher {
 
   Mutex mutex_;  // behind the watchers' mutex; never held while a disk is awaited
   CondVar changed_;
+  CondVar turn_ended_;
   bool is_stopping_ GUARDED_BY(mutex_) = false;
   std::map<std::string, Entry> entries_ GUARDED_BY(mutex_);  // only grows
   std::set<std::pair<Runtime::TimePoint, Entry*>> queue_ GUARDED_BY(mutex_);

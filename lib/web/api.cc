@@ -39,7 +39,7 @@ bool admits_client(HttpControl control, const HttpExchange& exchange) {
 std::string audit_text(const RequestHead& request) {
   constexpr size_t kValueBytesMax = 256;
   std::string text = request.method + " " + std::string(request.raw_path());
-  for (const char* name : {"name", "nodeID", "role", "expires", "id", "action", "node", "all", "force"}) {
+  for (const char* name : {"name", "nodeID", "role", "expires", "id", "action", "node", "all", "force", "local", "skip"}) {
     const std::optional<std::string> value = request.query(name);
     if (value && !Token::parse(*value).ok())
       text.append(" ").append(name).append("=").append(value->substr(0, kValueBytesMax));
@@ -92,6 +92,7 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.kept_.delete_database(exchange); }, true},
     {"/undelete", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.kept_.undelete(exchange); }, true},
+    {"/erase", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.erase_.erase(exchange); }, true},
     {"/kept", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.kept_.list(exchange); }},
     {"/kept/export", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.kept_.export_copy(exchange, api.audience_); }, true},
@@ -136,6 +137,7 @@ Api::Api(Node& node, WebThreads& threads, Importer importer, OperationRunner run
       changes_(node, threads),
       transfers_(node, threads, std::move(importer)),
       kept_(node, threads, transfers_, std::move(runner)),
+      erase_(node, threads),
       verify_(node, threads),
       backup_(node, threads),
       sync_(node, threads) {}
@@ -195,7 +197,9 @@ Status Api::check_may_control(HttpExchange& exchange, const Route& route) const 
   if (admits_client(node_.options().http_control, exchange)) return {};
   const bool is_own_user = !exchange.identity().local_user.empty();
   // Their commands have no other way.
-  if (is_own_user && (route.path == "/tokens" || route.path == "/backup/sync" || route.path == kChangesPath)) return {};
+  const std::string_view path = route.path;
+  if (is_own_user && (path == "/tokens" || path == "/backup/sync" || path == "/erase" || path == kChangesPath))
+    return {};
   return Error(ErrorCode::kInvalid, "http.control forbids this; run 'litefs' on the node's machine, without -url");
 }
 

@@ -6,6 +6,7 @@
 #include "web/backup_api.h"
 #include "web/changes_api.h"
 #include "web/database_api.h"
+#include "web/erase_api.h"
 #include "web/event_feed.h"
 #include "web/kept_api.h"
 #include "web/monitor.h"
@@ -21,6 +22,7 @@ class Api {
 
   void serve(const HttpExchangePtr& exchange);
   TokenKeeper& tokens() { return access_.tokens(); }
+  EraseApi& erasures() { return erase_; }
   void security_changed() { access_.security_changed(); }
   void end_streams() {
     events_.end_all();
@@ -67,6 +69,7 @@ class Api {
   ChangesApi changes_;
   Transfers transfers_;
   KeptApi kept_;
+  EraseApi erase_;
   VerifyApi verify_;
   BackupApi backup_;
   SyncApi sync_;

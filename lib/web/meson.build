@@ -6,9 +6,9 @@ endforeach
 
 rooms += {'web': {
   'sources': files('access_control.cc', 'answers.cc', 'api.cc', 'backup_api.cc', 'browser_guard.cc', 'changes_api.cc',
-    'database_api.cc', 'event_feed.cc', 'event_replay.cc', 'importer.cc', 'kept_api.cc', 'metrics_text.cc',
-    'monitor.cc', 'overview.cc', 'peers/token_exchange.cc', 'report.cc', 'sync_api.cc', 'token_keeper.cc', 'totals.cc',
-    'transfers.cc', 'verify_api.cc', 'web_service.cc'),
+    'database_api.cc', 'erase_api.cc', 'event_feed.cc', 'event_replay.cc', 'importer.cc', 'kept_api.cc',
+    'metrics_text.cc', 'monitor.cc', 'overview.cc', 'peers/erasure.cc', 'peers/token_exchange.cc', 'report.cc',
+    'sync_api.cc', 'token_keeper.cc', 'totals.cc', 'transfers.cc', 'verify_api.cc', 'web_service.cc'),
   'uses': ['auth', 'http', 'node'],
   'is_cold': true,
   'private': declare_dependency(include_directories: '.'),

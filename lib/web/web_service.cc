@@ -47,6 +47,10 @@ WebService::WebService(Node& node, std::unique_ptr<Parts> parts) : node_(node), 
     if (parts_->threads.ensure_worker()) parts_->api.tokens().accept(std::move(stream), received);
   };
   node_.share_port(kTokensPreface, accept_on(*parts_->loop, accept_tokens), /*takes_restricted=*/true);
+  const auto accept_erasure = [this](std::unique_ptr<Stream> stream, ByteView received) {
+    if (parts_->threads.ensure_worker()) parts_->api.erasures().accept(std::move(stream), received);
+  };
+  node_.share_port(kErasePreface, accept_on(*parts_->loop, accept_erasure));
   node_.share_port({}, accept_on(*parts_->loop, [this](std::unique_ptr<Stream> stream, ByteView received) {
                      parts_->accept(std::move(stream), received);
                    }));
@@ -61,6 +65,7 @@ void WebService::security_changed() {
 WebService::~WebService() {
   node_.share_port({}, nullptr);
   node_.share_port(kTokensPreface, nullptr);
+  node_.share_port(kErasePreface, nullptr);
   parts_->loop->post([&parts = *parts_] {
     parts.local.reset();
     parts.api.end_streams();

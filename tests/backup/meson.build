@@ -11,7 +11,7 @@ test('backup-commands', python, args: files('commands_test.py'), kwargs: web_set
 test('backup-settings', python, args: files('settings_test.py'), kwargs: web_settings)
 test('backup-store-trial', python, args: files('store_trial_test.py'), kwargs: web_settings)
 test('backup-watch', python, args: files('watch_test.py'), kwargs: web_settings)
-foreach name : ['upload', 'chaos']
+foreach name : ['upload', 'chaos', 'erase']
   test('backup-' + name, python, args: files(name + '_test.py'), kwargs: web_settings)
 endforeach
 test('backup-maintenance', python, args: files('maintenance_test.py'), kwargs: web_settings + {

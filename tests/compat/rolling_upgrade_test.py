@@ -23,6 +23,7 @@ from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
 from support.file_tree import tree_of
 from support.follower import Follower
+from support.mounted import now_text
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret
 
@@ -303,6 +304,27 @@ class FilesAndFeed(ReleaseCase):
         self.assertEqual(follower.counts["snapshot"], 1)
 
 
+class Erasure(BackedUpCase):
+    def test_an_old_node_is_named_and_the_release_restores_all_other_databases(self):
+        new, old = nodes = self.cluster(2, start=False, backup=self.backup_section())
+        old.program = OLD
+        start_all(nodes)
+        for name in "gone.db", "app.db":
+            new.sql(name, TABLE, "INSERT INTO t VALUES(1)")
+        self.note_first_state(new)
+        moment = now_text()
+        new.sql("app.db", "INSERT INTO t VALUES(2)")
+        new.output("delete", "gone.db")
+        until(lambda: f"{old.url} (it gives no answer: its release" in new.litefs("erase", "-force", "gone.db").stderr)
+        self.assertEqual(self.restored_rows(old, "app.db", "-txid", self.first_position), [(1,)])
+        self.assertEqual(self.restored_rows(old, "app.db"), [(1,), (2,)])
+        old.output("restore", "-all", "-time", moment, "all")
+        self.assertEqual([path.name for path in (old.directory / "all").glob("*.db")], ["app.db"])
+        make_primary(old)
+        old.sql("gone.db", TABLE, "INSERT INTO t VALUES(3)")
+        self.check_backup(old, ["app.db", "gone.db"])
+
+
 class WithoutForwarding(ReleaseCase):
     def test_a_replica_that_forwards_writes_tells_an_old_primary_to_upgrade(self):
         primary, replica = nodes = [node.use("serve") for node in self.cluster(2, start=False)]
@@ -459,6 +481,6 @@ elif RELEASE.has_preload:
 else:
     del LeftBehind, OldLibrary
 if not RELEASE.has_files:
-    del FilesAndFeed
+    del FilesAndFeed, Erasure
 
 main()

@@ -56,6 +56,7 @@ ROUTES = {
     "/verify": Route("admin", {"POST": 200}),
     "/delete": Route("admin", {"POST": 404}, "?name=none.db"),
     "/undelete": Route("admin", {"POST": 404}, "?name=none.db"),
+    "/erase": Route("admin", {"POST": 404}, "?name=none.db&force=true"),
     "/kept": Route("read", READS),
     "/kept/export": Route("read", {"GET": 404, "HEAD": 404}, "?id=none"),
     "/kept/import": Route("admin", {"POST": 200}, "?name=imported.db"),
@@ -234,7 +235,7 @@ def page_hash(number, page):
 
 PREFACES = {"kPreface": b"\xf1litefs\n", "kLeasePreface": b"\xf1lease1\n", "kPagesPreface": b"\xf1pages1\n",
             "kProxyPreface": b"\xf1proxy1\n", "kTokensPreface": b"\xf1token1\n",
-            "kTimelinePreface": b"\xf1event1\n"}
+            "kTimelinePreface": b"\xf1event1\n", "kErasePreface": b"\xf1erase1\n"}
 KINDS = {"kKindReplication": 1, "kKindWhoIsThere": 2, "kKindPrimary": 3, "kKindSurvey": 4, "kKindFetch": 5,
          "kKindTurns": 6}
 REQUIRES_TLS = PREFACES["kPreface"] + frame(4, b"\0" + string(
@@ -272,6 +273,8 @@ def messages_for(node, peer_id=77, epochs_ahead=0):
                            REVOKED.encode()),
         "kTimelinePreface": (PREFACES["kTimelinePreface"] + b'{"cluster_id": "%x", "nodes": [{}]}\n' % cluster,
                              b"the node started"),
+        "kErasePreface": (PREFACES["kErasePreface"] + b"%016x%016xnone.db\n" % (cluster, 0),
+                          struct.pack("<QH", int(status["node_id"], 16), 0)),
         "kLeasePreface": (PREFACES["kLeasePreface"] + sized(b""), b"\0"),
         "kKindSurvey": (hello("kKindSurvey", epoch + 5, None), DATABASE.encode()),
         "kKindFetch": (hello("kKindFetch", epoch + 5, nothing_of_it), DATABASE.encode()),

@@ -67,6 +67,7 @@ const std::map<std::string, std::string> kWithoutCFunction = {
     {"log", "it prints the change log's own format, for debugging; litefs_history() lists transactions"},
     {"files", "only the program `litefs` copies an application's files"},
     {"resolve", "an operator decides it while the node is stopped"},
+    {"erase", "an operator confirms it; a program that must erase sends POST /erase to its node"},
     {"migrate", "it runs once, and needs LiteFS's formats, which only the program has"},
     {"secret", "a secret is made before any node, and a program gives it as a setting"},
     {"token", "tokens are for clients of the port; a program's own calls need none"},

@@ -70,6 +70,8 @@ struct Timeline {
   std::vector<Section> sections;
 
   const Position& last() const { return sections.empty() ? start : sections.back().last; }
+  // Whether it stands for an erased history (backup/write/retention.h).
+  bool is_erased() const { return size_pages == 0 && first && first->time_ms == 0; }
   // Whether a transaction of this epoch and TXID is in it, or is its start. The checksum is not compared.
   bool contains(const Position& position) const;
   // The first section that has a transaction after `txid`.

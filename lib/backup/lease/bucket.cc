@@ -71,11 +71,13 @@ Result<BucketControl::Uploader> Bucket::refresh() {
     fetcher_ = std::make_unique<PieceFetcher>(env_, *store_, TRY(std::move(format)));
     listed_ms_ = 0;
   }
-  if (listed_ms_ == 0 || !known || !known->damage.empty() || TRY(has_next_pack(*known))) {
+  if (listed_ms_ == 0 || !known || !known->damage.empty() || TRY(has_next_pack(*known)) ||
+      env_.clock.boottime_ms() - looked_ms_ >= pack_stays_ms(options_)) {
     known = std::make_shared<const BackupChain>(TRY(fetch_chain(*fetcher_, {known.get(), kFollowedPackBytes})));
     start_from(known);
     listed_ms_ = now_ms;
   }
+  looked_ms_ = now_ms;
   return Uploader{fetcher_->format().cluster, known->catalog.run.epoch, known->catalog.run.node,
                   !known->catalog.databases.empty()};
 }
@@ -92,7 +94,7 @@ Result<BucketControl::Uploader> Bucket::seal(const Uploader& self, bool passes_o
   if (!sealed.ok()) return sealed.error();
   fetcher_ = std::make_unique<PieceFetcher>(env_, *store_, sealed.value().format);
   start_from(std::make_shared<const BackupChain>(std::move(sealed.value().chain)));
-  listed_ms_ = env_.clock.boottime_ms();
+  looked_ms_ = listed_ms_ = env_.clock.boottime_ms();
   return self;
 }
 

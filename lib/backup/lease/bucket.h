@@ -14,6 +14,9 @@ class Bucket final : public BucketControl {
   // Sends no request.
   static Result<std::unique_ptr<Bucket>> create(const BackupEnvironment& environment, const Options& options);
 
+  // For so long, an erasure leaves the packs that followers may not have seen yet.
+  static int64_t pack_stays_ms(const Options& options) { return 10'000 + 2 * options.lease.bucket.poll_ms; }
+
   // What another reader has fetched, so that it is not fetched again. Before all other calls.
   void start_from(std::shared_ptr<const BackupChain> chain);
   // For the uploader, likewise. Null: nothing has been read. Any thread.
@@ -41,6 +44,7 @@ class Bucket final : public BucketControl {
   std::unique_ptr<ObjectStore> store_;
   std::unique_ptr<PieceFetcher> fetcher_;  // null: the backup's format is not known
   int64_t listed_ms_ = 0;                  // when the chain was last found by listing
+  int64_t looked_ms_ = 0;                  // and when it was last known to be whole
   // The node has no peers, has started on a disk with databases, and has not compared all of them with the backup yet.
   bool may_have_old_disk_ = false;
   Mutex mutex_;  // a leaf

@@ -108,13 +108,16 @@ Status load_copy(Database& database, const BackupCatalog& catalog, PieceFetcher&
   std::unique_ptr<Replay> replay;
   if (newest.size_pages != 0)
     replay = TRY(Replay::load(fetcher, TRY(plan_restore(catalog, "", database.name(), {})), nullptr));
+  // What has been erased must not stay here as a lost state.
+  const bool is_erased = newest.is_erased() && database.info().received.txid < newest.last().txid;
+  const char* const why_kept = is_erased ? "" : "the backup does not lead on from its position";
   const auto load = [&]() -> Status {
     TRY(database.snapshot().begin({.id = catalog.databases.at(database.name()).id,
                                    .start = newest.last(),
                                    .total_bytes = uint64_t{newest.size_pages} * newest.page_size,
                                    .page_size = newest.page_size,
                                    .size_pages = newest.size_pages,
-                                   .preserve_reason = "the backup does not lead on from its position"}));
+                                   .preserve_reason = why_kept}));
     if (replay) TRY(add_ranges(database, *replay));
     return database.snapshot().end(newest.last());
   };

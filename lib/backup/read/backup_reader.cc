@@ -78,6 +78,7 @@ class StoreReader final : public BackupReader, public std::enable_shared_from_th
     View used = TRY(refreshed_view());
     std::shared_ptr<const Replay> replay = TRY(replay_of(used, name, point, progress));
     const PastDatabase::Info& info = replay->info();
+    if (info.size_pages == 0 && info.time_ms == 0) return Error(ErrorCode::kNotFound, name + " has been erased");
     if (info.size_pages == 0) {
       return Error(ErrorCode::kNotFound, name + " was deleted at " + rfc3339_text(info.time_ms) + ", by transaction " +
                                              hex16(info.position.txid.value) + "; name an earlier moment");

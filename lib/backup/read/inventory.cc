@@ -137,6 +137,22 @@ Result<std::map<ObjectId, std::string>> read_for_faults(PieceFetcher& fetcher, c
   return std::move(inventory.faults);
 }
 
+Result<ObjectSizes> count_used_bytes(PieceFetcher& fetcher, const BackupCatalog& catalog) {
+  ObjectSizes used;
+  Inventory inventory;
+  for (const auto& [name, database] : catalog.databases) {
+    PiecesByObject pieces;
+    for (const Timeline& timeline : database.timelines) {
+      TRY(collect_pieces(fetcher, timeline, pieces, inventory));
+      for (const BackupSnapshot& snapshot : timeline.snapshots) pieces[snapshot.table.object].insert(snapshot.table);
+    }
+    for (const auto& [id, held] : pieces) {
+      for (const PieceRef& piece : held) used[id] += piece.size_bytes;
+    }
+  }
+  return used;
+}
+
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,
                     Inventory& inventory) {
   PiecesByObject pieces;

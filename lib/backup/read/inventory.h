@@ -33,6 +33,9 @@ Result<std::map<ObjectId, std::string>> find_faults(PieceFetcher& fetcher, const
 Result<std::map<ObjectId, std::string>> read_for_faults(PieceFetcher& fetcher, const ObjectSizes& objects,
                                                         const std::vector<Timeline>& timelines);
 
+// How many bytes of each object are pieces of a timeline. Those of a snapshot whose table is lost do not count.
+Result<ObjectSizes> count_used_bytes(PieceFetcher& fetcher, const BackupCatalog& catalog);
+
 // Fetches each object that holds a piece of a timeline, and adds those with a damaged piece to the faults.
 Status check_pieces(PieceFetcher& fetcher, const BackupCatalog& catalog, const RestoreProgress& progress,
                     Inventory& inventory);

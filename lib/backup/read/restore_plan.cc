@@ -21,6 +21,7 @@ Error point_not_reached(const BackupCatalog& catalog, const std::string& name, c
   const std::vector<Timeline>& timelines = catalog.databases.at(name).timelines;
   const Timeline& oldest = timelines.front();
   if (!oldest.first) return {ErrorCode::kInvalid, "the first snapshot of " + name + " is not in the backup yet"};
+  if (oldest.is_erased() && point.txid < oldest.start.txid) return {ErrorCode::kNotFound, name + " has been erased"};
   const std::string since = rfc3339_text(oldest.first->time_ms);
   if (point.txid) {
     const Timeline& newest = timelines.back().first ? timelines.back() : timelines[timelines.size() - 2];

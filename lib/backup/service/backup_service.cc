@@ -12,6 +12,7 @@
 #include "base/backoff.h"
 #include "base/planted_bug.h"
 #include "config/backup_keys.h"
+#include "env/directory_tree.h"
 #include "node/authority/decide.h"
 #include "node/authority/lineage.h"
 #include "node/core/files_control.h"
@@ -171,8 +172,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     const uint64_t before_bytes = counters_.uploaded_bytes;
     Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
     // A directory that was moved away is made again by the next pack, and that pack alone restores nothing.
-    if (stored.ok() && !ending_.is_abandoned && is_directory() &&
-        !env_.files.info(setup_.options.url.substr(kDirectoryScheme.size()) + "/format").ok())
+    if (stored.ok() && !ending_.is_abandoned && is_directory() && !env_.files.info(directory() + "/format").ok())
       stored = wait_restorable(positions, wait, until, is_primary);
     const bool is_futile = !stored.ok() && stored.error().code() == ErrorCode::kTimedOut &&
                            counters_.uploaded_bytes == before_bytes && !check_uploads().ok();
@@ -188,6 +188,34 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       return now.error.empty() ? Status() : Error(ErrorCode::kUnavailable, now.error);
     };
     return wait_restorable({}, wait, env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms), is_running);
+  }
+
+  Status erase(const Wait& wait) override {
+    Node* const node = node_;
+    if (!node) return Error(ErrorCode::kReadOnly, "the node is starting or stopping");
+    const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
+    const auto erasure = std::make_shared<BackupErasure>();
+    erasure->name = wait.name;
+    if (setup_.bucket) erasure->pause_ms = Bucket::pack_stays_ms(node->options());
+    BackupProgress::Positions deletion;
+    const std::shared_ptr<Database> database = node->store().find(wait.name);
+    erasure->is_known = database && database->position() != Position();
+    if (erasure->is_known) deletion.emplace_back(wait.name, database->position());
+    Runtime::TimePoint until = deadline_after(wait.timeout_ms);
+    TRY(wait_restorable(deletion, wait, until, is_primary));
+    // A killed node leaves its unfinished objects there. A writer that still needs one writes it again.
+    std::vector<std::string> unfinished;
+    if (is_directory()) unfinished = TRY(paths_in(env_.files, directory() + "/.new"));
+    queue_.ask_erasure(erasure);
+    for (uint64_t seen = 0; !erasure->is_done; progress_.wait(seen, env_.runtime.now() + kSyncLookEvery)) {
+      if (wait.is_cancelled()) return Error(ErrorCode::kCancelled, kSyncCancelled);
+      const std::string trouble = trouble_.reason();
+      if (trouble.empty()) until = deadline_after(wait.timeout_ms);
+      if (env_.runtime.now() > until) return Error(ErrorCode::kTimedOut, trouble);
+    }
+    TRY(erasure->outcome);
+    for (const std::string& path : unfinished) TRY(env_.files.remove_if_there(path));
+    return {};
   }
 
   void take_over() override {
@@ -245,6 +273,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   enum class Audit { kNo, kYes };
 
   bool is_directory() const { return setup_.options.url.starts_with(kDirectoryScheme); }
+  std::string directory() const { return setup_.options.url.substr(kDirectoryScheme.size()); }
 
   Runtime::TimePoint deadline_after(int64_t ms) const {
     constexpr int64_t kAbandonedMaxMs = 500;

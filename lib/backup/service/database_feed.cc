@@ -47,6 +47,7 @@ Status DatabaseFeed::read(FeedRound& round, bool is_awaited) {
   if (has_failed_) {
     cursor_.reset();
     large_.reset();
+    round.large_records.discard();
   }
   if (floor_ms_ > round.run.environment().clock.wall_ms() + kFutureMsMax) floor_ms_ = 0;
   return done;
@@ -207,6 +208,13 @@ std::vector<DatabaseFeed::Record> DatabaseFeed::take(size_t count) {
     floor_ms_ = taken.back().time_ms;
   }
   return taken;
+}
+
+uint64_t DatabaseFeed::first_unnamed_object() const {
+  for (const Record& record : pending_) {
+    if (!record.pieces.empty()) return record.pieces.front().object.number();
+  }
+  return large_ && !large_->pieces.empty() ? large_->pieces.front().object.number() : UINT64_MAX;
 }
 
 void DatabaseFeed::close_cursor() {

@@ -50,6 +50,8 @@ class DatabaseFeed {
   // Whether the last read() has left committed records in the log.
   bool has_more() const { return has_more_; }
   bool has_failed() const { return has_failed_; }
+  // The lowest number of the data objects that it has stored for a later pack. UINT64_MAX: there is none.
+  uint64_t first_unnamed_object() const;
   // No further record may have an earlier time.
   int64_t time_floor_ms() const { return floor_ms_; }
 

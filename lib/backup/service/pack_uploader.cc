@@ -119,6 +119,9 @@ Result<bool> PackUploader::store_round(bool is_first) {
   end_round(feeds);
   if (ends_batch) {
     batch_.reset();
+    uint64_t unnamed = UINT64_MAX;
+    for (const auto& [name, feed] : feeds_) unnamed = std::min(unnamed, feed.first_unnamed_object());
+    parts_.run.set_first_unnamed(unnamed);
     parts_.queue.batch_done();
   }
   return has_pack || round.has_progress;

@@ -52,6 +52,7 @@ Status SnapshotWorker::run() {
     if (!work) return {};
     wanted_ = std::move(work->names);
     for (const auto& [name, retry] : retries_) wanted_.insert(name);
+    if (work->erasure) TRY(erase(*work->erasure));
     if (work->has_damage) {
       publish_status();
       want_all();
@@ -63,6 +64,23 @@ Status SnapshotWorker::run() {
       idle_end = env_.runtime.now() + maintenance_.idle_period();
     }
   }
+}
+
+Status SnapshotWorker::erase(BackupErasure& erasure) {
+  const auto pause = [&] {
+    parts_.queue.wait_closed(env_.runtime.now() + std::chrono::milliseconds(erasure.pause_ms));
+  };
+  const bool is_known = erasure.is_known || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+    return catalog.databases.contains(erasure.name);
+  });
+  Status done = is_known ? maintenance_.erase(erasure.name, pause) : Error(ErrorCode::kNotFound, "no such database");
+  if (is_known && !done.ok() && done.error().code() == ErrorCode::kNotFound)
+    done = Error(ErrorCode::kCorrupt, done.error().message());  // an object is missing
+  publish_status();
+  want_all();
+  erasure.outcome = done;
+  erasure.is_done = true;
+  return !done.ok() && ends_run(done.error()) ? done : Status();
 }
 
 Status SnapshotWorker::wind_up() {

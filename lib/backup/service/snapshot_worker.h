@@ -18,6 +18,7 @@ class SnapshotWorker {
 
  private:
   Status maintain();
+  Status erase(BackupErasure& erasure);
   Status wind_up();
   void want_all();
   bool is_due(const std::string& name);

@@ -13,6 +13,7 @@ void UploadQueue::close() {
   MutexLock lock(mutex_);
   is_open_ = has_batch_ = is_winding_up_ = false;
   pack_work_ = {};
+  if (snapshot_work_.erasure) snapshot_work_.erasure->is_done = true;
   snapshot_work_ = {};
   for_packs_.notify_all();
   for_snapshots_.notify_all();
@@ -92,6 +93,13 @@ void UploadQueue::note_damage() {
   for_snapshots_.notify_all();
 }
 
+void UploadQueue::ask_erasure(std::shared_ptr<BackupErasure> erasure) {
+  MutexLock lock(mutex_);
+  if (is_open_) snapshot_work_.erasure.swap(erasure);
+  if (erasure) erasure->is_done = true;
+  for_snapshots_.notify_all();
+}
+
 void UploadQueue::wind_up(Runtime::TimePoint deadline) {
   MutexLock lock(mutex_);
   snapshot_work_.winds_up = is_winding_up_ = is_open_;
@@ -109,7 +117,7 @@ void UploadQueue::wound_up() {
 std::optional<UploadQueue::SnapshotWork> UploadQueue::wait_for_snapshot_work(Runtime::TimePoint deadline) {
   MutexLock lock(mutex_);
   while (is_open_ && !snapshot_work_.has_packs && !snapshot_work_.has_damage && !snapshot_work_.winds_up &&
-         runtime_.wait_until(for_snapshots_, mutex_, deadline)) {
+         !snapshot_work_.erasure && runtime_.wait_until(for_snapshots_, mutex_, deadline)) {
   }
   if (!is_open_) return std::nullopt;
   return std::exchange(snapshot_work_, {});

@@ -1,7 +1,9 @@
 // What the threads of an uploader, and the commits of applications, ask of each other. Thread rule: any thread.
 #pragma once
 
+#include <atomic>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 
@@ -19,6 +21,14 @@ struct SnapshotBatch {
   };
   std::vector<Taken> snapshots;
   std::vector<ObjectBytes> objects;
+};
+
+struct BackupErasure {
+  std::string name;
+  bool is_known = false;  // to the node. A name that the backup lacks too is taken for a mistake
+  int64_t pause_ms = 0;   // between the new catalog and the first deletion
+  Status outcome = Error(ErrorCode::kUnavailable, "the upload has ended");
+  std::atomic<bool> is_done{false};  // set after the outcome
 };
 
 class UploadQueue {
@@ -69,7 +79,10 @@ class UploadQueue {
   // The node stops. Waits until wound_up(), close() or the deadline.
   void wind_up(Runtime::TimePoint deadline);
   void wound_up();
+  // One that is not taken before close(), or before the next one, is done with the outcome that it has.
+  void ask_erasure(std::shared_ptr<BackupErasure> erasure);
   struct SnapshotWork {
+    std::shared_ptr<BackupErasure> erasure;
     bool has_packs = false;
     bool has_damage = false;
     bool winds_up = false;

@@ -13,6 +13,11 @@ class DataWriter {
   Result<PieceRef> add(ByteView content, Compression level);
   // Stores what is left, and answers the objects that were stored since the last call.
   Result<std::vector<ObjectBytes>> flush();
+  // Forgets what was added since then.
+  void discard() {
+    object_.clear();
+    stored_.clear();
+  }
 
   // Adds a snapshot's table, and makes the snapshot refer to it and to its ranges' objects.
   Status add_table(const std::vector<StoredRange>& ranges, BackupSnapshot& snapshot);

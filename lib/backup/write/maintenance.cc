@@ -5,6 +5,7 @@
 #include "backup/read/inventory.h"
 #include "backup/read/parallel.h"
 #include "backup/read/replay.h"
+#include "backup/store/retrying_store.h"
 #include "backup/write/retention.h"
 
 namespace litefs {
@@ -13,6 +14,8 @@ namespace {
 // One pass of a compaction takes this much room in DATA.
 constexpr uint64_t kCompactionBytesMax = 256u << 20;
 constexpr size_t kDeletesAtOnce = 4;
+// A large record gets on by 8 MB with each.
+constexpr int kFencesMax = 256;
 // How much faster than real time the retention catches up with a clock that is ahead of it.
 constexpr int64_t kCatchUpRate = 4;
 // A day's trial restores end after this much, or after a thirtieth of the databases if that is more.
@@ -84,13 +87,76 @@ Status Maintenance::run() {
   if (has_changed_) TRY(run_.store_catalog());
   if (has_found_damage_) TRY(run_.store_spare_catalog());
   if (std::exchange(has_changed_, false)) has_deleted_ = false;
-  TRY(delete_dropped());
+  TRY(delete_dropped(env_.clock.wall_ms() - schedule_.delete_ms));
   return outcome;
 }
 
+Status Maintenance::erase(const std::string& name, const std::function<void()>& pause) {
+  const Remains remains = TRY(find_remains_of(name));
+  TRY(run_.with_catalog([&](BackupCatalog& catalog) { return erase_history(catalog, name); }));
+  has_changed_ = true;
+  TRY(compact(remains.partly_used, CompactionKind::kHourly));
+  const std::set<ObjectId> needed = run_.with_catalog([&](BackupCatalog& catalog) {
+    for (const ObjectBytes& orphan : remains.orphans) catalog.objects[orphan.object].size_bytes = orphan.bytes;
+    return catalog.needed_objects();
+  });
+  TRY(run_.store_catalog());
+  pause();
+  TRY(delete_dropped(INT64_MAX));
+  if (!delete_refusal_.empty())
+    return Error(ErrorCode::kReadOnly, "the store does not let this node delete: " + delete_refusal_);
+  for (const ObjectBytes& left : remains.partly_used) {
+    if (!needed.contains(left.object)) continue;
+    return Error(ErrorCode::kBusy, run_.fetcher().url_of(left.object) +
+                                       " stays: a database that needs it is damaged, or waits for a snapshot");
+  }
+  return {};
+}
+
+// A catalog forgets whose the unused bytes of an object were, so all of them count.
+Result<Maintenance::Remains> Maintenance::find_remains_of(const std::string& name) {
+  // After this loop, each of these data objects is in the catalog, or never will be.
+  const uint64_t settled = run_.data_objects();
+  for (int fences = 0; fences == 0 || run_.first_unnamed() < settled; ++fences) {
+    if (fences == kFencesMax) return Error(ErrorCode::kBusy, "a large transaction is being uploaded");
+    TRY(fence_());
+  }
+  BackupCatalog catalog = run_.with_catalog([](const BackupCatalog& now) { return now; });
+  TRY(erase_history(catalog, name));
+  ObjectSizes used = TRY(count_used_bytes(run_.fetcher(), catalog));
+  run_.fetcher().take_faulty();
+  catalog.seals.clear();
+  const std::set<ObjectId> needed = catalog.needed_objects();
+  Remains remains;
+  for (const char* folder : {kCatalogFolder, kPackFolder, kDataFolder}) {
+    TRY(list_objects(run_.fetcher().store(), {.prefix = folder}, [&](const ObjectStore::Listed& listed) {
+      const std::optional<ObjectId> id = ObjectId::parse(listed.key);
+      if (!id) return;
+      if (needed.contains(*id) && used[*id] != listed.size_bytes)
+        remains.partly_used.push_back({*id, listed.size_bytes});
+      const uint64_t end = id->kind() == ObjectKind::kData   ? settled
+                           : id->kind() == ObjectKind::kPack ? catalog.next_pack
+                                                             : UINT64_MAX;
+      const bool is_old = id->run < run_.id() || (id->run == run_.id() && id->number() < end);
+      if (is_old && !catalog.objects.contains(*id)) remains.orphans.push_back({*id, listed.size_bytes});
+    }));
+  }
+  for (const ObjectBytes& orphan : remains.orphans) {
+    if (orphan.object.run >= catalog.upkeep.keeps_runs_before) continue;
+    return Error(ErrorCode::kCorrupt,
+                 "objects from before a damage are kept for a repair by hand, and may hold any "
+                 "database; remove them first, beginning with " +
+                     run_.fetcher().url_of(orphan.object));
+  }
+  return remains;
+}
+
 Status Maintenance::compact(CompactionKind kind) {
-  std::vector<ObjectBytes> objects =
-      run_.with_catalog([&](const BackupCatalog& catalog) { return choose_compaction(catalog, kind); });
+  return compact(run_.with_catalog([&](const BackupCatalog& catalog) { return choose_compaction(catalog, kind); }),
+                 kind);
+}
+
+Status Maintenance::compact(std::vector<ObjectBytes> objects, CompactionKind kind) {
   while (!objects.empty()) {
     size_t count = 0;
     for (uint64_t bytes = 0; count < objects.size() && bytes < kCompactionBytesMax; ++count)
@@ -207,8 +273,7 @@ void Maintenance::note_damage(std::optional<ObjectId> object, const std::string&
   run_.note_damage(object, sentence);
 }
 
-Status Maintenance::delete_dropped() {
-  const int64_t until_ms = env_.clock.wall_ms() - schedule_.delete_ms;
+Status Maintenance::delete_dropped(int64_t until_ms) {
   std::vector<ObjectId> due;
   size_t catalogs_left = 0;
   run_.with_catalog([&](const BackupCatalog& catalog) {

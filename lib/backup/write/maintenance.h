@@ -25,6 +25,9 @@ class Maintenance {
   Status leave_catalog();
   // Goes on after a step that fails, and answers the first error.
   Status run();
+  // Erases a deleted database (docs/internals/backup.md section 5). After an error or a crash at any step, the other
+  // databases are whole, and another call does the rest. `pause` comes before anything is deleted.
+  Status erase(const std::string& name, const std::function<void()>& pause);
 
   // The databases whose newest state cannot be restored, until a snapshot of every page is taken.
   std::set<std::string>& unsound() { return unsound_; }
@@ -32,7 +35,14 @@ class Maintenance {
   const std::string& delete_refusal() const { return delete_refusal_; }
 
  private:
+  // What may hold bytes that no timeline has.
+  struct Remains {
+    std::vector<ObjectBytes> partly_used;
+    std::vector<ObjectBytes> orphans;
+  };
+  Result<Remains> find_remains_of(const std::string& name);
   Status compact(CompactionKind kind);
+  Status compact(std::vector<ObjectBytes> objects, CompactionKind kind);
   Status verify();
   Status check_inventory();
   Status try_restores();
@@ -40,7 +50,7 @@ class Maintenance {
   // Takes `error` as the damage of the object that the fetcher blames. False: it is no object's fault.
   bool take_damage(const Error& error);
   void note_damage(std::optional<ObjectId> object, const std::string& sentence);
-  Status delete_dropped();
+  Status delete_dropped(int64_t until_ms);
   Status delete_objects(std::span<const ObjectId> objects);
 
   BackupRun& run_;

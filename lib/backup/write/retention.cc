@@ -73,4 +73,17 @@ bool expire_before(BackupCatalog& catalog, const RetentionWindow& window) {
   return has_expired;
 }
 
+Status erase_history(BackupCatalog& catalog, const std::string& name) {
+  const Timeline* const last = catalog.last_timeline(name);
+  if (!last) return {};
+  if (last->size_pages != 0) return Error(ErrorCode::kExists, "'" + name + "' is not deleted in the backup");
+  Timeline erased;
+  erased.begin = Timeline::Begin::kSnapshot;
+  erased.start = last->last();
+  erased.first = Moment{erased.start, 0};
+  erased.last_ms = last->last_ms;
+  catalog.databases[name].timelines = {erased};
+  return {};
+}
+
 }  // namespace litefs

@@ -13,4 +13,9 @@ struct RetentionWindow {
 // Keeps every state from the horizon on, and the state at that time. Answers whether anything has expired.
 bool expire_before(BackupCatalog& catalog, const RetentionWindow& window);
 
+// Replaces all timelines of a deleted database by one without content, which says that it has been deleted at all
+// times. So a restore of all databases passes over it, a follower learns of the deletion, and the name expires as
+// usual. kExists: it is not deleted.
+Status erase_history(BackupCatalog& catalog, const std::string& name);
+
 }  // namespace litefs

@@ -63,6 +63,10 @@ class BackupRun {
   }
 
   ObjectId new_data_id() { return ObjectId::of(ObjectKind::kData, id_, data_objects_++); }
+  uint64_t data_objects() const { return data_objects_; }
+  // The lowest number of the data objects that waited for a pack at the end of the last fence (maintenance.h).
+  uint64_t first_unnamed() const { return first_unnamed_; }
+  void set_first_unnamed(uint64_t number) { first_unnamed_ = number; }
   ObjectId next_pack_id();
   // Ends `pack`, which holds the pieces of next_pack_id(), with the index. Stores it, then applies it to the catalog.
   Status store_pack(Bytes pack, PackIndex index, PieceCodec& codec);
@@ -105,6 +109,7 @@ class BackupRun {
   RunId id_ = 0;
   bool has_conditional_writes_ = true;
   std::atomic<uint64_t> data_objects_{0};
+  std::atomic<uint64_t> first_unnamed_{0};
   std::atomic<uint64_t> new_packs_{0};  // these three since the last catalog
   std::atomic<uint64_t> new_edits_{0};
   std::atomic<uint64_t> new_audits_{0};

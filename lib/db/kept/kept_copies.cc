@@ -8,6 +8,7 @@
 #include "base/time_parse.h"
 #include "db/kept/deleted_states.h"
 #include "db/kept/former_directories.h"
+#include "db/kept/replaced_state.h"
 #include "db/state/page_hashes.h"
 #include "db/state/paths.h"
 #include "db/state/shared_pages.h"
@@ -267,6 +268,32 @@ Result<std::vector<KeptCopy>> remove_kept_copies(FileSystem& files, const std::s
   }
   for (const KeptCopy& copy : chosen) TRY(remove_kept_parts(files, copy));
   return chosen;
+}
+
+Result<bool> erase_kept_copies(FileSystem& files, const std::string& data_dir, const std::string& name) {
+  bool has_any = false;
+  std::string left;
+  for (const KeptCopy& copy : TRY(list_kept_copies(files, data_dir))) {
+    if (copy.name.empty()) left = copy.path;
+    const bool is_companion =
+        copy.kind == KeptCopy::Kind::kRejected && (copy.name == name + "-wal" || copy.name == name + "-journal");
+    if (copy.kind == KeptCopy::Kind::kFiles || (copy.name != name && !is_companion)) continue;
+    TRY(remove_kept_parts(files, copy));
+    has_any = true;
+  }
+  // What a crash has left unfinished is not listed.
+  TRY(remove_tree(files, DatabasePaths(data_dir, name).lost()));
+  for (const char* suffix : {"", "-wal", "-journal"})
+    TRY(files.remove_if_there(unfinished_replaced_path(data_dir, name) + suffix));
+  // Links there may lead to what is in use, so their owner decides.
+  const std::string entry = escape_database_name(name);
+  for (const std::string& former : TRY(former_directories(files, data_dir))) {
+    for (const std::string& part : {"/meta/" + entry, "/changes/" + entry, "/db/" + name}) {
+      if (files.info(former + part).ok()) left = former + part;
+    }
+  }
+  if (left.empty()) return has_any;
+  return Error(ErrorCode::kExists, left + " may hold a copy of it, and is yours to remove");
 }
 
 }  // namespace litefs

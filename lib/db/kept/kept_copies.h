@@ -65,4 +65,8 @@ Result<KeptCopy> find_kept_copy(const std::vector<KeptCopy>& copies, const std::
 Result<std::vector<KeptCopy>> remove_kept_copies(FileSystem& files, const std::string& data_dir,
                                                  const std::vector<std::string>& ids);
 
+// Removes all copies of a database, and answers whether there were any. kExists names what is left: a copy whose
+// database cannot be told, or a part of a former data directory.
+Result<bool> erase_kept_copies(FileSystem& files, const std::string& data_dir, const std::string& name);
+
 }  // namespace litefs

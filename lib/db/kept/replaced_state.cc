@@ -36,13 +36,16 @@ Status write_synced_copy(FileSystem& files, File& from, const std::string& to) {
   return copy->sync();
 }
 
+std::string unfinished_replaced_path(const std::string& data_dir, const std::string& name) {
+  return data_dir + "/" + kReplacedEntry + "/partial-" + hex16(page_hash(0, as_bytes(name)).value);
+}
+
 Status ReplacedState::keep(Clock& clock, Random& random) {
   const std::string path = DatabasePaths(data_dir_, name_).database();
   if (!TRY(files_.exists(path))) return {};
   const FileInfo database = TRY(files_.info(path));
   if (database.size_bytes == 0) return {};
-  const std::string directory = data_dir_ + "/" + kReplacedEntry;
-  const std::string partial = directory + "/partial-" + hex16(page_hash(0, as_bytes(name_)).value);
+  const std::string partial = unfinished_replaced_path(data_dir_, name_), directory = directory_of(partial);
   const auto copy_all = [&]() -> Status {
     TRY(make_private_directory(files_, directory));
     for (const char* suffix : kReplacedSuffixes) {

@@ -24,6 +24,8 @@ namespace litefs {
 Status check_room_for_copy(File& file, uint64_t size_bytes);
 // Copies `from` to a new file, and syncs that.
 Status write_synced_copy(FileSystem& files, File& from, const std::string& to);
+// Where a database's state lies while it is copied, and after a crash during that.
+std::string unfinished_replaced_path(const std::string& data_dir, const std::string& name);
 
 // Closing any descriptor of a file drops the process's locks on it. So this object keeps the database open, and must
 // outlive the SQLite connection that holds the write lock.

@@ -10,12 +10,15 @@
 // After an application has unlinked the file there is no step 4: what lay beside it goes first.
 #include "db/lifecycle/removal.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "base/check.h"
 #include "db/files/outgoing_file.h"
 #include "db/lifecycle/missing_file.h"
+#include "env/directory_tree.h"
 #include "preload/protocol.h"
 #include "sqlite/deferred_close.h"
 #include "sqlite/locks.h"
@@ -145,6 +148,61 @@ Status Removal::remove_closed() {
   TRY(outgoing.finish([&last] { last.leave_inode(); }));
   TRY(files_.sync_removal());
   free_name();
+  return {};
+}
+
+Status Removal::check_deleted() {
+  CaptureLock lock(state_.mutex);
+  return check_deleted_locked();
+}
+
+Status Removal::check_deleted_locked() {
+  TRY(state_.usable());
+  if (state_.current().size_pages != 0 || state_.received() != state_.current().position ||
+      state_.control().planned_kind != PlannedKind::kNone || state_.status.state() != DatabaseState::kReady) {
+    return Error(ErrorCode::kExists, "'" + paths_.name() + "' is not deleted");
+  }
+  for (const std::string& path : {paths_.database(), paths_.wal(), paths_.journal()}) {
+    const Result<FileInfo> file = env_.files.info(path);
+    if (file.ok() && S_ISREG(file.value().mode) && (file.value().size_bytes != 0 || path == paths_.database()))
+      return Error(ErrorCode::kExists, path + " is still there");
+  }
+  return {};
+}
+
+Status Removal::erase_history() {
+  CaptureLock lock(state_.mutex);
+  TRY(check_deleted_locked());
+  TRY(erase_log());
+  for (const std::string& path : TRY(paths_in(env_.files, paths_.meta()))) {
+    for (const char* name : {"/load", "/partial", "/incoming", "/former", "/moving"}) {
+      if (path.starts_with(paths_.meta() + name)) TRY(env_.files.remove_if_there(path));
+    }
+  }
+  return env_.files.sync_directory(paths_.meta());
+}
+
+// The oldest segment goes first, so a crash leaves a log that ends with the deletion, or none. The positions stay: a
+// replica that is behind must not take its state for a lost one.
+Status Removal::erase_log() {
+  ChangeLog& log = state_.log();
+  PastPositions past(env_.files, paths_.past());
+  TRY(state_.sync_log());
+  TRY(state_.sync_control());
+  TRY(log.trim({.bytes_hard_max = 1, .retiring = std::bind_front(&PastPositions::add, &past)}));
+  // Only a primary gives the deletion a segment of its own.
+  if (log.last() && log.last()->txid_first != log.end().segment_txid) {
+    std::vector<Position> positions;
+    const std::unique_ptr<LogCursor> cursor = TRY(log.read_after(TRY(log.oldest_before()).value_or(Position())));
+    while (TRY(cursor->next())) positions.push_back(cursor->info().position);
+    TRY(past.add(positions));
+    applier_.forget_cursor();
+    TRY(state_.stop_if_log_broke(log.clear()));
+    ControlState state = state_.control();
+    state.log_end = log.end();
+    state_.store(state);
+  }
+  state_.publish_status();
   return {};
 }
 

@@ -33,6 +33,10 @@ class Removal {
   void removed();  // its file is gone
   // Deletes a database that no process has open, and removes its files. For front ends that remove none.
   Status remove_closed();
+  // On any node: removes all content of a deleted database from its change log and its other files in DATA/meta. Its
+  // position stays, so the name's history can go on. kExists: it is not deleted, or a file has its name.
+  Status erase_history();
+  Status check_deleted();
 
   // An application may have unlinked the database's file past its front end, which sees no unlink: that is a deletion,
   // as soon as nobody has the file open any more, or the name is wanted for another. Answers whether it was so.
@@ -49,6 +53,8 @@ class Removal {
 
  private:
   Status drop_stopped_locked() REQUIRES(capture_mutex);
+  Status check_deleted_locked() REQUIRES(capture_mutex);
+  Status erase_log() REQUIRES(capture_mutex);
   Status plan_removal() REQUIRES(capture_mutex);
   void forget_files() REQUIRES(capture_mutex);
   void end_removal() REQUIRES(capture_mutex);

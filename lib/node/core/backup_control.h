@@ -76,6 +76,10 @@ class BackupControl {
   // Blocks until the store has been asked for what it is taken to have, so that status() tells of what it has lost.
   // Uses only the wait's timeout and cancellation.
   virtual Status audit(const Wait& wait) = 0;
+  // Takes the history of the deleted database `wait.name` out of the store, and blocks until no object has its content.
+  // The timeout counts only while the store fails. kExists: the backup has it as a database that exists. kNotFound:
+  // neither the backup nor this node has known the name, and nothing was done.
+  virtual Status erase(const Wait& wait) = 0;
   // After a forced promotion: this primary's data is to become the newest state, even if the backup has later commits.
   virtual void take_over() = 0;
 

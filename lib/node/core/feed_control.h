@@ -91,6 +91,8 @@ class FeedControl {
   virtual Result<std::shared_ptr<FeedStream>> open(const FeedRequest& request) = 0;
   // It is called when a database's streams may have more, and must not wait. The one before it is called no more.
   virtual void set_listener(Listener listener) = 0;
+  // Runs `work` while the database's feed, if it has one, uses none of its files. It may wait for a disk.
+  virtual Status while_closed(const std::string& database, const std::function<Status()>& work) = 0;
 
   virtual std::vector<FeedStatus> statuses() = 0;
   // A stopped feed, or else a paused one. Its cost does not grow with the healthy ones.

@@ -41,6 +41,10 @@ std::string backup_list_text(const std::string& url, const BackupSummary& summar
     const std::string name = printable(db.name);
     if (db.spans.empty()) table.row({name, "-", "-", "-", "-", "-", "its first snapshot is not complete"});
     for (const RestorableSpan& span : db.spans) {
+      if (span.ends_deleted && span.first_ms == 0) {
+        table.row({name, "-", "-", "-", "-", "-", "erased"});
+        continue;
+      }
       const bool has_size = &span == &db.spans.back() && !span.ends_deleted;
       table.row({name, has_size ? size_text(db.size_bytes) : "-", rfc3339_text(span.first_ms),
                  rfc3339_text(span.last_ms), hex16(span.first.txid.value), hex16(span.last.txid.value),

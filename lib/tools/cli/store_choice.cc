@@ -22,7 +22,7 @@ const std::set<std::string> kCommandsForAll = {"status", "list",   "wait",   "sy
                                                "lost",   "backup", "verify", "deleted", "promote"};
 const std::set<std::string> kCommandsForOne = {"position", "events", "log",      "import",    "export",
                                                "restore",  "delete", "undelete", "snapshots", "kept",
-                                               "history",  "diff",   "undo",     "changes"};
+                                               "history",  "diff",   "undo",     "changes",   "erase"};
 
 // By its name, or by its path.
 bool is_database_of(const Options& node, const std::string& word) {

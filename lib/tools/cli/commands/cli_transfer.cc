@@ -1,13 +1,13 @@
 #include "tools/cli/commands/cli_transfer.h"
 
 #include "base/text.h"
+#include "migrate/migrate.h"
 #include "operations/transfer/delete.h"
 #include "operations/transfer/export.h"
 #include "operations/transfer/http_transfer.h"
 #include "operations/transfer/import.h"
 #include "operations/transfer/undelete.h"
 #include "tools/daemon/cli_config.h"
-#include "migrate/migrate.h"
 
 namespace litefs {
 
@@ -65,6 +65,20 @@ Result<int> undelete_command(CliCall& call) {
     if (!context.node.is_remote()) return undelete_databases(files, request, context);
     const std::string one = "name=" + percent_encode(request.name) + "&id=" + percent_encode(request.id);
     return post_command("/undelete?" + (has_name ? one : "all=true") + (request.force ? "&force=true" : ""), context);
+  });
+}
+
+Result<int> erase_command(CliCall& call) {
+  if (call.words().size() != 1) return call.wrong("erase takes a database's name");
+  TRY(call.exclude({"local", "skip"}));
+  std::string target = "/erase?name=" + percent_encode(call.words()[0]);
+  if (call.has("force")) target += "&force=true";
+  if (call.has("local")) target += "&local=true";
+  const char* separator = "&skip=";
+  for (const std::string& node : call.values("skip")) target += std::exchange(separator, ",") + percent_encode(node);
+  return call.work(call.out(), [&](FileSystem&, CommandContext& context) -> Result<std::string> {
+    TRY(context.node.check_named());
+    return post_command(target, context);
   });
 }
 

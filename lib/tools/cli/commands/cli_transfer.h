@@ -9,6 +9,7 @@ Result<int> import_command(CliCall& call);
 Result<int> export_command(CliCall& call);
 Result<int> delete_command(CliCall& call);
 Result<int> undelete_command(CliCall& call);
+Result<int> erase_command(CliCall& call);
 Result<int> migrate_command(CliCall& call);
 
 }  // namespace litefs

@@ -59,6 +59,25 @@ database back.)",
           .run = delete_command};
 }
 
+CliCommand erase_entry() {
+  return {.name = "erase",
+          .summary = "destroy all copies of a deleted database, on the nodes and in the backup",
+          .forms = {"-force NAME"},
+          .about = R"(Removes the content of the deleted database NAME from the backup, and from each node's change log,
+kept copies and feed. Nothing brings it back. Run it on the primary. If a node or the store has not done its part, the
+command fails and names it; run the command again then.
+
+It does not reach exports, a bucket's old versions, read replicas that are away, or nodes that only follow the bucket.)",
+          .terms = {{"-force", "confirm it; without this nothing is changed"},
+                    {"-local", "erase only on this node, which may be a replica"},
+                    {"-skip NODE", "leave out this node, as the error names it; may be repeated"},
+                    kConfigFlag,
+                    kDataFlag,
+                    kUrlFlag,
+                    kJsonFlag},
+          .run = erase_command};
+}
+
 CliCommand migrate_entry() {
   return {.name = "migrate",
           .summary = "bring in a LiteFS data directory, or write one",
@@ -82,7 +101,7 @@ applications before you change over.)",
 
 CliTask move_task() {
   return {.title = "Move databases in and out",
-          .commands = {import_entry(), export_entry(), delete_entry(), migrate_entry()},
+          .commands = {import_entry(), export_entry(), delete_entry(), erase_entry(), migrate_entry()},
           .main_count = 2};
 }
 

@@ -1,0 +1,48 @@
+// Erases a deleted database on this node, and asks another node to do so.
+//
+//   dialler   kErasePreface, then one line: the cluster's id and the TXID of the deletion, as 16 hex digits each, and
+//             the database's name, without blanks between them
+//   acceptor  u64 its id, u8 whether it has known the name, str its error (empty: it is done), v count, count ×
+//             (u64 id or 0, str host name, str url) of the nodes that it knows. Then it closes
+//
+// The notation is that of repl/wire.h. Releases up to 0.4.0 close without an answer.
+// Thread rule: any thread that may wait, but no loop's.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "lease/lease.h"
+
+namespace litefs {
+
+class Node;
+
+inline constexpr uint8_t kErasePreface[8] = {0xf1, 'e', 'r', 'a', 's', 'e', '1', '\n'};
+
+struct Erasure {
+  std::string name{};
+  TxId deletion{};  // a node that is not there yet may still receive content
+  std::function<bool()> is_cancelled{};
+};
+
+// kExists: it is not deleted here, or this node is behind. Waits a few seconds for a deletion that is on its way.
+Status check_erasable_soon(Node& node, const Erasure& erasure);
+// Answers whether the node has known the name.
+Result<bool> erase_on_node(Node& node, const Erasure& erasure);
+// All other nodes that this one has heard of. Those that are connected have their ids.
+std::vector<LeasePeer> known_nodes(Node& node);
+
+struct ErasureAnswer {
+  NodeId node{};
+  bool has_known = false;
+  std::string error{};
+  std::vector<LeasePeer> others{};
+};
+Result<ErasureAnswer> ask_to_erase(Node& node, const std::string& url, const Erasure& erasure);
+// The acceptor's answer to that line.
+Bytes answer_erasure(Node& node, const std::string& line, std::function<bool()> is_cancelled);
+
+}  // namespace litefs

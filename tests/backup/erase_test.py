@@ -1,0 +1,251 @@
+"""`litefs erase` leaves nothing of one database, and all of the others."""
+
+import json
+import signal
+
+from support.backed_up import BackupCase, dump
+from support.case import main
+from support.cluster import make_primary, start_all
+from support.follower import Follower
+from support.mounted import BLOBS, blobs, content_of, now_text
+from support.node import CREATE, WAL, insert, until
+from support.secured import new_secret
+from support.traces import files_below, files_with, objects_with
+
+GONE, NEIGHBOURS = "t/a.db", ("t/a.db2", "t%2Fa.db")
+
+
+def marker_of(name):
+    return f"<content of {name}>".encode()
+
+
+def row_of(name, number):
+    """It is long enough to be compressed."""
+    return insert(marker_of(name).decode() + "".join(f"{i * number} content of " for i in range(50)))
+
+
+class EraseCase(BackupCase):
+    key = None
+
+    def setUp(self):
+        super().setUp()
+        self.states = []
+
+    def sync(self, node):
+        until(lambda: node.litefs("backup", "sync").returncode == 0)
+
+    def fill(self, node, numbers, names=(GONE, *NEIGHBOURS)):
+        (node.mount / "t").mkdir(exist_ok=True)
+        for number in numbers:
+            for name in names:
+                node.sql(name, WAL, CREATE, row_of(name, number))
+            if self.url:
+                self.sync(node)
+                self.states += [(name, node.position(name), now_text(), content_of(node, name))
+                                for name in names if name != GONE]
+
+    def delete(self, node, name=GONE):
+        until(lambda: node.litefs("delete", name).returncode == 0 or not (node.mount / name).exists())
+
+    def erase(self, node, *flags):
+        """A slow node may miss the deadline of one attempt."""
+        def attempt():
+            done = node.litefs("erase", "-force", *flags, GONE)
+            self.assertRegex(done.stderr, "^$|not erased on|not received|not deleted|under way|after 60000 ms")
+            return done.stdout
+        return until(attempt)
+
+    def refusal(self, node, *words):
+        done = node.litefs("erase", *words)
+        self.assertEqual(done.returncode, 1, done.stdout + done.stderr)
+        return done.stderr
+
+    def in_store(self, name=GONE):
+        if self.url.startswith("s3:"):
+            objects = {key: self.minio.get(f"{self.prefix}/{key}") for key in self.objects()}
+        else:
+            objects = files_below(self.store)
+        return objects_with(marker_of(name), objects, self.key)
+
+    def on_node(self, node, name=GONE):
+        return files_with(marker_of(name), node.data)
+
+    def assert_states_stay(self, states=None):
+        for name, position, moment, content in states or self.states:
+            self.assertEqual(dump(self.restore(name, "-txid", position)), content)
+            self.assertEqual(dump(self.restore(name, "-time", moment)), content)
+
+
+class Backup(EraseCase):
+    def test_nothing_is_left_on_any_node_or_in_an_encrypted_store_and_the_others_keep_all(self):
+        self.key = self.variables["LITEFS_BACKUP_KEY"] = new_secret()
+        schedule = {"hourly_ms": 50, "snapshot_transactions": 3}
+        nodes = self.cluster(2, start=False, security={"secret": new_secret()}, changes={"databases": ["*", "t/*"]})
+        primary, replica = start_all([self.back_up(node, schedule) for node in nodes])
+        self.fill(primary, (1, 2))
+        self.delete(primary)
+        self.fill(primary, (3, 4))
+        self.succeeds(primary, "import", "-keep", self.plain_file(CREATE, row_of(GONE, 5)), GONE)
+        for node in nodes:
+            until(lambda: [path for path in self.on_node(node) if path.startswith("changes/") and "/rows-" in path])
+        for name in GONE, NEIGHBOURS[0]:
+            replica.reach(primary, name)
+            self.delete(primary, name)
+        until(lambda: {key.split("/")[0] for key in self.in_store()} == {"data", "log"})
+        for node in nodes:
+            until(lambda: "deleted" in {path.split("/")[0] for path in self.on_node(node)})
+        (self.store / ".new/left").write_bytes(marker_of(GONE))
+
+        self.assertIn("from 2 nodes and the backup", self.erase(primary))
+        self.assertEqual([self.in_store(), *map(self.on_node, nodes)], [[], [], []])
+        self.assert_states_stay()
+        self.succeeds(primary, "backup", "verify", "-full", "-timeout", "10m")
+        self.assertIn("has been erased", self.try_restore(GONE, "-time", self.states[0][2])[0].stderr)
+        done = self.command("restore", "-from", self.url, "-all", "-time", self.states[1][2], self.top / "all")
+        self.assertEqual((done.returncode, len(list((self.top / "all").rglob("*.db*")))), (0, 2), done.stderr)
+        for node in nodes:
+            until(lambda: [copy["name"] for copy in json.loads(node.output("kept", "list", "-json"))["kept"]]
+                  == [NEIGHBOURS[0]])
+
+        replica.kill()
+        make_primary(replica.start())
+        self.succeeds(replica, "undelete", NEIGHBOURS[0])
+        (replica.mount / "t").mkdir(exist_ok=True)
+        replica.sql(GONE, CREATE, insert(7))
+        primary.until_rows([7], GONE)
+        self.sync(replica)
+        self.assertEqual(self.rows_in(self.restore(GONE)), [7])
+        self.assertEqual([self.in_store(), *map(self.on_node, nodes)], [[], [], []])
+        self.assertEqual([node.lost() + [node.logged("has a gap")] for node in nodes], [[0], [0]])
+
+    def test_a_refusal_changes_nothing(self):
+        primary, replica = nodes = self.backed_up_cluster(2)
+        self.fill(primary, [1])
+        for name in GONE, *NEIGHBOURS:
+            replica.reach(primary, name)
+        self.assertIn("is not deleted", self.refusal(primary, "-force", GONE))
+        self.delete(primary)
+        self.sync(primary)
+        until(lambda: [path for path in self.on_node(replica) if path.startswith("deleted/")])
+        objects = set(self.objects())
+        self.assertIn("confirm it with -force", self.refusal(primary, GONE))
+        self.assertIn("primary", self.refusal(replica, "-force", GONE))
+        self.assertIn("is not deleted", self.refusal(replica, "-force", "-local", NEIGHBOURS[1]))
+        until(lambda: "is that its name" in self.refusal(primary, "-force", "t/b.db"))
+        for name in "../store", "t", "":
+            self.refusal(primary, "-force", name)
+        self.assertLessEqual(objects, set(self.objects()))
+        self.assertTrue(self.in_store())
+        for node in nodes:
+            self.assertEqual(len(json.loads(node.output("kept", "list", "-json"))["kept"]), 1)
+
+    def test_a_kill_at_any_step_harms_nothing_and_the_command_is_repeated(self):
+        self.use_s3()
+        node = self.backed_up_node().start()
+        self.fill(node, (1, 2))
+        self.delete(node)
+        for method, folder in ("PUT", "/data/"), ("PUT", "/catalog/"), ("DELETE", "/catalog/"), ("DELETE", "/log/"):
+            self.sync(node)
+            held = self.relay.hold(method, folder)
+            command = node.spawn([node.program, "erase", "-force", GONE], cwd=node.directory)
+            until(lambda: held.hits)
+            node.kill()
+            self.assertEqual(command.wait(), 1)
+            self.relay.heal()
+            self.assert_states_stay(self.states[:1])
+            node.start()
+        self.relay.deny_delete()
+        until(lambda: "does not let this node delete" in self.refusal(node, "-force", GONE))
+        self.relay.heal()
+        self.erase(node)
+        self.assertEqual([self.in_store(), self.on_node(node)], [[], []])
+        self.assert_states_stay()
+        self.succeeds(node, "backup", "verify", "-full", "-timeout", "10m")
+
+    def test_a_large_transaction_that_is_on_its_way_stays_whole(self):
+        self.use_s3()
+        node = self.backed_up_node({"snapshot_transactions": 1}).start()
+        self.fill(node, [1], NEIGHBOURS[:1])
+        until(lambda: self.objects("data"))
+        self.fill(node, [1], [GONE])
+        (node.mount / GONE).unlink()
+        self.erase(node)  # after which the snapshot is in the catalog
+        node.stop()
+        self.back_up(node).start()
+        self.sync(node)
+        # The erasure waits for a snapshot's table, so it lists the store when a part of the transaction is there.
+        table = self.relay.hold("GET", "/data/")
+        command = node.spawn([node.program, "erase", "-force", GONE], cwd=node.directory)
+        until(lambda: table.hits)
+        before, first_part = set(self.objects("data")), self.relay.hold("PUT", "/data/", times=1)
+        node.sql("large.db", BLOBS, blobs(9, 1 << 20))
+        until(lambda: first_part.hits)
+        second_part = self.relay.hold("PUT", "/data/", times=1)
+        first_part.release()
+        until(lambda: second_part.hits and set(self.objects("data")) - before)
+        catalog = self.relay.hold("PUT", "/catalog/", times=1)
+        table.release()
+        until(lambda: catalog.hits)
+        for hold in second_part, catalog:
+            hold.release()
+        self.assertEqual(command.wait(), 0)
+        self.sync(node)
+        self.succeeds(node, "backup", "verify", "-full", "-timeout", "10m")
+        self.assertEqual((self.in_store(), node.logged("is damaged")), ([], 0))
+
+    def test_a_node_that_follows_the_bucket_misses_nothing(self):
+        lease = {"type": "bucket", "bucket": {"ttl": "1h", "poll-interval": "100ms"}}
+        primary, follower = (self.back_up(self.node(http={"addr": "none"})) for _ in range(2))
+        primary.config["lease"], follower.config["lease"] = {**lease, "candidate": True}, {**lease, "candidate": False}
+        self.fill(primary.start(), [1])
+        follower.start().reach(primary, GONE)
+        follower.freeze()
+        self.fill(primary, [2])
+        self.delete(primary)
+        self.assertIn("needs 'litefs erase -local'", self.erase(primary))
+        follower.process.send_signal(signal.SIGCONT)
+        for name in NEIGHBOURS:
+            follower.reach(primary, name)
+        until(lambda: GONE not in follower.names())
+        self.assertEqual(follower.lost(), [])
+        self.erase(follower, "-local")
+        self.assertEqual([self.in_store(), self.on_node(primary), self.on_node(follower)], [[], [], []])
+        self.assert_states_stay()
+
+
+class Nodes(EraseCase):
+    way = "mount"
+
+    def test_a_node_that_is_away_is_named_and_a_fed_replica_is_found(self):
+        self.url = None
+        primary, away, relay = self.cluster(3, changes={"databases": [GONE]})
+        fed = self.node(lease={"advertise-url": primary.url, "candidate": False}, replication={"source": relay.url})
+        self.fill(primary, (1, 2))
+        for node in away, relay, fed.start():
+            node.reach(primary, GONE)
+        away.stop()
+        self.assertTrue([path for path in self.on_node(relay) if "/log/" in path])
+        self.delete(primary)
+        until(lambda: f"is not erased on {away.url} (" in (text := self.refusal(primary, "-force", GONE))
+              and text.count("http://") == 1)
+        until(lambda: "from 3 nodes" in self.erase(primary, "-skip", away.url))
+        self.assertEqual([bool(self.on_node(node)) for node in (primary, relay, fed, away)], [False] * 3 + [True])
+        away.start()
+        until(lambda: GONE not in away.names())
+        self.assertEqual(away.lost(), [])
+        self.erase(primary)
+        self.assertEqual(self.on_node(away), [])
+
+        primary.kill()
+        primary.start()
+        (primary.mount / "t").mkdir(exist_ok=True)
+        primary.sql(GONE, CREATE, insert(7))
+        for node in away, relay, fed:
+            node.until_rows([7], GONE)
+            self.assertEqual((node.lost(), self.on_node(node)), ([], []))
+        self.assert_same([primary, away, relay, fed], NEIGHBOURS[0])
+        follower = Follower(GONE)
+        until(lambda: follower.catch_up(relay) and follower.position == relay.position(GONE))
+
+
+main()
