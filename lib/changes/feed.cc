@@ -30,6 +30,7 @@ Feed::Feed(Node& node, const Settings& settings)
       name_(settings.name),
       is_new_(settings.is_new),
       snapshot_workers_(settings.snapshot_workers),
+      backup_worker_(settings.backup_worker),
       warnings_(settings.warnings),
       directory_(node.environment(), node.options().data_dir, name_),
       board_(settings.signals) {}
@@ -283,7 +284,9 @@ Status Feed::start_snapshots() {
   if (!board_.wants_snapshots() || transcriber_->shadow().is_damaged()) return {};
   const rows::Pages pinned = TRY(transcriber_->shadow().pin());
   for (const std::weak_ptr<RowSnapshot>& wanted : board_.take_snapshots()) {
-    snapshot_workers_.post([this, wanted, pages = pinned, head = transcriber_->log().head()]() mutable {
+    const std::shared_ptr<RowSnapshot> asked = wanted.lock();
+    WorkerPool& workers = asked && asked->since ? backup_worker_ : snapshot_workers_;
+    workers.post([this, wanted, pages = pinned, head = transcriber_->log().head()]() mutable {
       if (const std::shared_ptr<RowSnapshot> snapshot = wanted.lock()) {
         snapshot->outcome = [&]() -> Status {
           snapshot->rows = TRY(own_events_.write(snapshot, pages, head));

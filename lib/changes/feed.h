@@ -33,6 +33,7 @@ class Feed {
     bool is_new;  // the database has appeared while the node runs, so its first transactions are wanted too
     FeedBoard::Signals signals;
     WorkerPool& snapshot_workers;
+    WorkerPool& backup_worker;  // one thread, so that a slow store holds up no snapshot and one restore takes room
     FeedWarnings& warnings;
   };
 
@@ -90,6 +91,7 @@ class Feed {
   const std::string name_;
   bool is_new_;
   WorkerPool& snapshot_workers_;
+  WorkerPool& backup_worker_;
   FeedWarnings& warnings_;
   FeedDirectory directory_;
   OwnEvents own_events_{node_, directory_, name_};

@@ -28,6 +28,7 @@ void FeedService::start() {
     add(database->name(), false);
   }
   snapshot_workers_.grow_to(kFeedThreads);
+  if (node_->environment().backup) backup_worker_.grow_to(1);
   while (threads_.size() < kFeedThreads) threads_.push_back(runtime_.start_thread("changes", [this] { run(); }));
 }
 
@@ -43,6 +44,7 @@ void FeedService::stop() {
   changed_.notify_all();
   threads_.clear();
   snapshot_workers_.stop();
+  backup_worker_.stop();
   const Runtime::TimePoint until = runtime_.now() + kSavesAtStopMax;
   for (Feed* feed : feeds) feed->stop(runtime_.now() < until);
 }
@@ -73,7 +75,7 @@ void FeedService::add(const std::string& name, bool is_new) {
     if (listener_) listener_(name);
   };
   entry.feed = std::make_unique<Feed>(
-      *node_, Feed::Settings{name, is_new, {wake_feed, wake_readers}, snapshot_workers_, warnings_});
+      *node_, Feed::Settings{name, is_new, {wake_feed, wake_readers}, snapshot_workers_, backup_worker_, warnings_});
   schedule(entry, runtime_.now());
 }
 

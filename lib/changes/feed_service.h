@@ -77,6 +77,7 @@ class FeedService final : public FeedControl, private NodeWatcher {
 
   std::vector<std::unique_ptr<Thread>> threads_;
   WorkerPool snapshot_workers_{runtime_, "changes-rows", 0};
+  WorkerPool backup_worker_{runtime_, "changes-past", 0};
 };
 
 }  // namespace litefs::changes

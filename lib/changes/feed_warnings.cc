@@ -5,7 +5,7 @@
 namespace litefs::changes {
 namespace {
 
-// Later findings are not logged.
+// Later findings of a kind are not logged.
 constexpr size_t kSettledFindingsMax = 1024;
 // A sender reports each failure. One that is silent for so long has probably ended.
 constexpr std::chrono::minutes kWebhookReportAgeMax{5};
@@ -23,7 +23,8 @@ bool matches_any_table(const std::string& pattern, const rows::Schema& schema) {
 void FeedWarnings::warn_once(const char* message, const std::string& database, const std::string& table, bool applies) {
   {
     MutexLock lock(mutex_);
-    if (settled_.size() == kSettledFindingsMax || !settled_.insert(message + table).second) return;
+    std::set<std::string>& settled = settled_[message];
+    if (settled.size() == kSettledFindingsMax || !settled.insert(table).second) return;
   }
   if (applies) env_->log.warning(message).kv("database", database).kv("table", table);
 }

@@ -31,8 +31,8 @@ class FeedWarnings {
 
   const TableChoice tables_;
   const NodeEnvironment* env_ = nullptr;
-  Mutex mutex_;  // a leaf
-  std::set<std::string> settled_ GUARDED_BY(mutex_);
+  Mutex mutex_;                                                              // a leaf
+  std::map<std::string, std::set<std::string>> settled_ GUARDED_BY(mutex_);  // tables, by message
   // These two are by database.
   std::map<std::string, std::string> unreadable_ GUARDED_BY(mutex_);
   std::map<std::string, Runtime::TimePoint> webhook_failed_at_ GUARDED_BY(mutex_);

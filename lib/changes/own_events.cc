@@ -1,6 +1,7 @@
 #include "changes/own_events.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "backup/read/chain.h"
 #include "changes/event_lines.h"
@@ -44,9 +45,9 @@ class OwnEvents::Run {
     const std::shared_ptr<BackupReader> backup = TRY(owner.open_backup());
     const std::shared_ptr<const BackupChain> chain = TRY(await_upload(*backup));
     const std::span<const Timeline> timelines = timelines_of(*chain, owner.name_);
-    TRY(check_retention(timelines, since.txid));
     const std::shared_ptr<PastDatabase> state = TRY(backup->open(owner.name_, point_of(since), progress));
     const Position& former = state->info().position;
+    TRY(check_retention(timelines, former));
     if (former.txid > head.position.txid && (timelines.empty() || timelines.back().contains(former)))
       return Error(ErrorCode::kDiverged, "the backup is ahead of this node");
     TRY(owner.directory_.check_room(state->info().size_bytes()));
@@ -98,11 +99,13 @@ class OwnEvents::Run {
   }
 
   // A client gets no older rows than a node that has kept its disk would give.
-  Status check_retention(std::span<const Timeline> timelines, TxId since) const {
-    for (const Timeline& timeline : timelines) {
-      const auto next = timeline.section_after(since);
+  Status check_retention(std::span<const Timeline> timelines, const Position& since) const {
+    // Earlier timelines may have lost commits with the same TXIDs.
+    for (const Timeline& timeline : timelines | std::views::reverse) {
+      const auto next = timeline.section_after(since.txid);
       if (next != timeline.sections.end() && env.clock.wall_ms() - next->last_ms > options.retention_ms)
         return Error(ErrorCode::kNotFound, "the commits that follow are older than changes.retention");
+      if (timeline.contains(since)) break;
     }
     return {};
   }
@@ -122,10 +125,10 @@ class OwnEvents::Run {
         return Error(ErrorCode::kNotFound, "the events that follow are over changes.max-size");
       TRY(owner.directory_.check_room(0));
       const bool is_failover = follows_failover(std::exchange(former, past.position), past.position);
-      return write(change, {past.position, past.time_ms, past.is_gap, false, is_failover});
+      return write(change, {past.position, past.time_ms, past.is_gap || past.is_merged, false, is_failover});
     };
     TRY(begin());
-    // The walk's copy has this name for an instant, in which a node may have been killed.
+    // The walk's copy has this name for an instant, in which a node may have been killed. No other walk runs.
     TRY(env.files.remove_if_there(owner.directory_.path("shadow")));
     TRY(rows::walk_past(range, *decoder, {.take = take}));
     return {};

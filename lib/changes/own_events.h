@@ -3,7 +3,7 @@
 // Those come from the backup, as a change log has only forward changes, and so no old rows. If the backup has the
 // client's position but does not lead from there to the feed's, the difference is one transaction, a gap.
 //
-// Thread rule: any thread that may block, several at once. cancel() by any thread.
+// Thread rule: any thread that may block; several at once, but only one that reads the backup. cancel() by any thread.
 #pragma once
 
 #include <memory>

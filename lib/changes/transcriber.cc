@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "changelog/record_hints.h"
 #include "changes/event_lines.h"
 #include "db/capture/page_reader.h"
 
@@ -31,9 +30,7 @@ Result<std::optional<FeedTransaction>> Transcriber::take_record(RecordSource& so
     RecordReader record = TRY(RecordReader::open(source));
     TRY(record.verify());
     const RecordHeader& header = record.header();
-    // The node compares pages if it has not seen each commit, as after its own downtime.
-    const bool is_gap = header.txid_first != header.txid_last || (header.flags & kHintRewrite) != 0;
-    transaction = {{header.epoch, header.txid_last, record.after()}, header.wall_ms, is_gap};
+    transaction = {{header.epoch, header.txid_last, record.after()}, header.wall_ms, rows::may_merge_commits(header)};
     return next_.apply(record, codec);
   }();
   const bool fits = done.ok() || done.error().code() != ErrorCode::kCorrupt;

@@ -184,7 +184,7 @@ class PastWalk {
     is_applying_ = true;
     TRY(shadow_.apply(record, codec_));
     is_applying_ = false;
-    at_ = {position, time_ms};
+    at_ = {position, time_ms, false, may_merge_commits(header)};
     if (!has_begun_) return {};
     for (const DatabaseId member : header.group_members) {
       for (const auto& [name, database] : chain_->catalog.databases) {

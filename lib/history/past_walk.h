@@ -39,7 +39,8 @@ struct TxRange {
 struct PastTransaction {
   Position position;
   int64_t time_ms = 0;
-  bool is_gap = false;  // it stands for transactions before it too, which the backup lacks
+  bool is_gap = false;     // it stands for transactions before it too, which the backup lacks
+  bool is_merged = false;  // its record may hold several commits, as after a node's downtime
 };
 
 struct WalkedRange {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "changelog/record_hints.h"
 #include "sqlite/header.h"
 
 namespace litefs::rows {
@@ -17,6 +18,10 @@ Result<std::unique_ptr<File>> open_scratch_file(FileSystem& files, const std::st
   std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kCreateNew));
   TRY(files.remove_if_there(path));
   return file;
+}
+
+bool may_merge_commits(const RecordHeader& header) {
+  return header.txid_first != header.txid_last || (header.flags & kHintRewrite) != 0;
 }
 
 void PageOverlay::forget_changes() {

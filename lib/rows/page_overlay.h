@@ -20,6 +20,8 @@ namespace litefs::rows {
 Status read_copied_page(File& file, Pgno pgno, MutableByteView page);
 // Creates a file at `path`, and removes its name.
 Result<std::unique_ptr<File>> open_scratch_file(FileSystem& files, const std::string& path);
+// The node compares pages if it has not seen each commit, as after its own downtime.
+bool may_merge_commits(const RecordHeader& header);
 
 class PageOverlay {
  public:

@@ -144,7 +144,9 @@ Status ChangesApi::follow(const HttpExchangePtr& exchange) {
   if (!feeds_) return has_no_feed(client->request.database);
   client->stream = TRY(feeds_->open(client->request));
   if (exchange->request().method == "POST") {
-    feeds_->note_webhook(client->request.database, TRY(parameter(*exchange, "failing", parse_bool)).value_or(false));
+    const std::optional<bool> is_failing = TRY(parameter(*exchange, "failing", parse_bool));
+    if (!is_failing) return Error(ErrorCode::kInvalid, "a POST reports on a webhook, and needs failing=true or false");
+    feeds_->note_webhook(client->request.database, *is_failing);
     exchange->respond_line(200, "OK");
     return {};
   }

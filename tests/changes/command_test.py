@@ -165,8 +165,8 @@ class Command(ServeCase):
                  f"INSERT INTO [{name}] VALUES('ab', x'00ff10', {row['i']}, 0.1+0.2, '{row['s']}', x'')")
         flags = ("-format", "debezium", "-table", "o*", "-table", "absent")
         self.assertEqual([(e["op"], e["after"], e["source"]["snapshot"]) for e in self.read(*flags, "-snapshot")],
-                         [("r", row, "true")])
-        self.assertEqual([e["op"] for e in self.read(*flags, "-snapshot", "-since", "1/1")], ["t", "r"])
+                         [("t", None, "true"), ("r", row, "true")])
+        self.assertEqual([e["op"] for e in self.read(*flags, "-snapshot", "-skip-truncates")], ["r"])
         node.sql("app.db", f"UPDATE [{name}] SET i = ~i", f"DELETE FROM [{name}]", f"DROP TABLE [{name}]")
         events, new = self.read(*flags, "-cursor", self.cursor), row | {"i": 2**63 - 1}
         self.assertEqual([(e["op"], e["before"], e["after"]) for e in events],
@@ -190,6 +190,7 @@ class Command(ServeCase):
         for hook.status, words in ((500, "status 500"), (302, "status 302"), (None, "no answer in time")):
             until(lambda: words in self.err.read_text())
         until(lambda: "a webhook does not take" in self.problems())
+        self.assertEqual(node.request("/databases/app.db/changes", method="POST").status, 400)
         process.kill()
         process.wait()
         hook.status = 400

@@ -92,16 +92,19 @@ class NewDisks(FeedCase):
         sync(node)
         since = f"since={follower.position}"
         node.sql("app.db", insert(2), "ALTER TABLE t ADD y DEFAULT 1", "UPDATE t SET y = zeroblob(200000)")
-        sent = without_times(events(node, since))
+        node.stop()
+        node.sql("app.db", "UPDATE t SET y = 2", "UPDATE t SET y = y + 1")
+        sent = without_times(events(node.start(), since))
+        self.assertTrue(sent[-1]["gap"])
         node.stop()
         new = self.backed_up(self.node(), **{"restore-if-empty": True}).start()
         self.assertTrue(without_times(events(new, since + "&snapshot=true")) == sent)
         new.write("app.db", "DELETE FROM t")
         sync(new)
         self.assertEqual(self.assert_follows(follower, new),
-                         {"insert": 1, "columns": 1, "update": 2, "delete": 2, "commit": 4})
+                         {"insert": 1, "columns": 1, "update": 4, "delete": 2, "gap": 1, "commit": 5})
         unknown = since[:-16] + "1"
-        self.assertEqual(answer(new, unknown).status, 410)
+        self.assertRegex(f'"status":{(refusal := answer(new, unknown)).status} {refusal.text}', '"status":410')
         self.assertEqual(events(new, unknown + "&snapshot=true")[0], {"op": "snapshot"})
         new.stop()
         new.configure(changes={"retention": "1s"}).start()
@@ -121,6 +124,8 @@ class NewDisks(FeedCase):
         until(lambda: other.litefs("promote", "-force").returncode == 0)
         other.write("app.db", insert(4))
         sync(other)
+        told = other.output("changes", "app.db", "-no-follow", "-format", "debezium", "-since", follower.position)
+        self.assertIn(f'"failover":{int(follower.position[:16], 16) + 1}}}', told)
         self.assertEqual(self.assert_follows(follower, other), {"delete": 2, "insert": 1, "gap": 1, "commit": 1})
 
 

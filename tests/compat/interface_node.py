@@ -177,7 +177,6 @@ def keys_of_rows(node):
     for command in ("history", "diff"):
         yield from keys(command, "wal.db", "-since", since, "-json")
     yield from keys_of_commands(node, "undo wal.db " + node.position("wal.db").partition("/")[0])
-    node.sql("wal.db", "CREATE TABLE later(x)")
     for form in ("json", "debezium"):
         for start in (f"-since={since}", "-snapshot"):
             yield from keys("changes", "wal.db", "-no-follow", "-format", form, start)

@@ -38,7 +38,7 @@ ROUTES = {
     "/databases": Route("read", READS),
     "/databases/{name}": Route("read", READS),
     "/databases/{name}/wait": Route("read", READS, "?txid=1"),
-    "/databases/{name}/changes": Route("read", {"GET": 404, "HEAD": 404}),
+    "/databases/{name}/changes": Route("read", {"GET": 404, "HEAD": 404, "POST": 404}, "?failing=true"),
     "/changes": Route("read", READS),
     "/events": Route("read", READS),
     "/export": Route("read", READS, f"?name={DATABASE}"),

@@ -17,10 +17,10 @@ namespace fs = std::filesystem;
 
 // Bottom up. A room may include itself and what stands before it.
 const std::vector<std::string> kRooms = {
-    "base",      "preload",    "env",   "tls",     "auth",     "config", "json",       "http",
-    "changelog", "sqlite",     "db",    "repl",    "lease",    "node",   "backup",     "sql",
-    "rows",      "history",    "changes", "proxy", "web",    "services", "serve",      "embed",
-    "import",    "operations", "files", "migrate", "tools",  "bundle",   "precompiled"};
+    "base",      "preload",    "env",     "tls",     "auth",  "config",   "json",       "http",
+    "changelog", "sqlite",     "db",      "repl",    "lease", "node",     "backup",     "sql",
+    "rows",      "history",    "changes", "proxy",   "web",   "services", "serve",      "embed",
+    "import",    "operations", "files",   "migrate", "tools", "bundle",   "precompiled"};
 
 // The folders within a room, bottom up. A folder may include itself and those before it; "" is the room's own files.
 const std::map<std::string, std::vector<std::string>> kFolders = {

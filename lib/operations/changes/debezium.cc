@@ -43,15 +43,15 @@ std::string with_base64_blobs(std::string_view members) {
 
 }  // namespace
 
-Status Debezium::begin(const Json& event, bool is_first) {
+Status Debezium::begin(const Json& event, const std::string& former) {
   const Position position = TRY(parse_txid_or_position(event["position"].text()));
   const int64_t time_ms = TRY(parse_time(event["time"].text(), 0)).wall_ms;
   const std::string name = rows::json_text(database_);
   reset_tables_.clear();
-  is_first_snapshot_ = is_first && event["snapshot"].is_true();
   waiting_ = committed_;
-  if (event["failover"].is_true() && waiting_.failover.empty())
-    waiting_.failover = R"(,"failover":)" + std::to_string(position.txid.value);
+  // A gap stands for several transactions, and the histories may part at its first.
+  if (event["failover"].is_true() && waiting_.failover.empty() && !former.empty())
+    waiting_.failover = R"(,"failover":)" + std::to_string(TRY(parse_txid_or_position(former)).txid.value + 1);
   source_ = R"("connector":"litefs","name":)" + name + R"(,"db":)" + name + R"(,"ts_ms":)" + std::to_string(time_ms) +
             R"(,"snapshot":")" + (event["snapshot"].is_true() ? "true" : "false") + R"(","txId":)" +
             std::to_string(position.txid.value) + R"(,"position":")" + position_text(position) + '"';
@@ -75,10 +75,10 @@ Result<std::string> Debezium::envelope(std::string_view op, std::string_view lin
       rows::append_item(waiting_.defaults[name], ",", std::string(members.substr(0, members.size() - 1)));
     return std::string();
   }
-  const auto added = waiting_.defaults.extract(name);
-  const std::string defaults = added && is_row ? with_base64_blobs(R"(,"defaults":{)" + added.mapped() + "}") : "";
   if (op == "reset") reset_tables_.insert(name);
-  if (op == "reset" && is_first_snapshot_) return std::string();
+  const auto added = waiting_.defaults.extract(name);
+  if (!is_row && skips_truncates_) return std::string();
+  const std::string defaults = added && is_row ? with_base64_blobs(R"(,"defaults":{)" + added.mapped() + "}") : "";
   const char letter = !is_row ? 't' : reset_tables_.contains(name) ? 'r' : op == "insert" ? 'c' : op[0];
   return "{" + (is_row ? with_base64_blobs(line.substr(rest + 1)) : R"("before":null,"after":null)") + defaults +
          R"(,"source":{)" + source_ + place + std::exchange(waiting_.failover, {}) + R"(},"op":")" + letter +

@@ -14,10 +14,11 @@ namespace litefs::following {
 
 class Debezium {
  public:
-  explicit Debezium(std::string database) : database_(std::move(database)) {}
+  Debezium(std::string database, bool skips_truncates)
+      : database_(std::move(database)), skips_truncates_(skips_truncates) {}
 
-  // Takes the event "begin" of the transaction whose events follow. `is_first`: the consumer has no rows yet.
-  Status begin(const Json& event, bool is_first);
+  // Takes the event "begin" of the transaction whose events follow. `former` is the position before it, or empty.
+  Status begin(const Json& event, const std::string& former);
   // A transaction that begins and does not commit leaves no trace.
   void commit() { committed_ = waiting_; }
   // Empty if Debezium has no such event. `line` and the result have no line end.
@@ -31,9 +32,9 @@ class Debezium {
   };
 
   const std::string database_;
+  const bool skips_truncates_;
   std::string source_;                  // the members that all events of the transaction share
   std::set<std::string> reset_tables_;  // in this transaction, so their inserts may be of old rows
-  bool is_first_snapshot_ = false;
   Waiting waiting_;
   Waiting committed_;
 };

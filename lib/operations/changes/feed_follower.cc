@@ -77,7 +77,7 @@ class FeedFollower {
     const std::string_view op = line.substr(kHead.size(), line.find('"', kHead.size()) - kHead.size());
     if (op == "heartbeat" || op == "commit") retries_.note_success();
     if (op == "heartbeat") return {};
-    if (op == "begin") return debezium_.begin(Json::parse(line), position_.empty());
+    if (op == "begin") return debezium_.begin(Json::parse(line), position_);
     if (op == "commit") return take_commit(line);
     if (op == "error") {
       const Json event = TRY(parse_answer(line));
@@ -110,7 +110,7 @@ class FeedFollower {
   Delivery& delivery_;
   const Patience& patience_;
   Retries retries_{patience_, kReconnectPauseMax};
-  Debezium debezium_{request_.database};
+  Debezium debezium_{request_.database, request_.skips_truncates};
   std::string position_ = request_.since;
   bool waits_for_node_ = request_.waits_for_node;
   Status delivered_;  // a failure of the receiver or the cursor, which another connection would not mend

@@ -15,6 +15,7 @@ struct FeedRequest {
   bool allows_snapshot = false;
   bool ends_at_present = false;
   bool is_debezium = false;
+  bool skips_truncates = false;
   bool omits_empty_transactions = false;  // but for the first one after a failover
   bool waits_for_node = false;            // also if it has never answered
   std::function<Status()> accepted{};     // is called each time that the node begins a stream

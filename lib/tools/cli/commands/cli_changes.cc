@@ -24,6 +24,8 @@ Result<following::FeedRequest> read_feed_request(CliCall& call) {
   const std::string format = call.value("format"), url = call.value("post"), since = call.value("since");
   if (call.has("format") && format != "json" && format != "debezium")
     return call.wrong_value("-format: '" + format + "' is neither json nor debezium");
+  if (call.has("skip-truncates") && format != "debezium")
+    return call.wrong_value("-skip-truncates is for -format debezium");
   if (call.has("post") && !url.starts_with("http://") && !url.starts_with("https://"))
     return call.wrong_value("-post: the URL must begin with http:// or https://");
   if (call.has("post") && !call.has("cursor"))
@@ -38,6 +40,7 @@ Result<following::FeedRequest> read_feed_request(CliCall& call) {
                                 .allows_snapshot = call.has("snapshot"),
                                 .ends_at_present = call.has("no-follow"),
                                 .is_debezium = format == "debezium",
+                                .skips_truncates = call.has("skip-truncates"),
                                 // Else a webhook that writes to another table would be called without end.
                                 .omits_empty_transactions = call.has("post"),
                                 .waits_for_node = call.has("post") || call.has("retry-for")};

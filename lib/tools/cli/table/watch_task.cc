@@ -148,6 +148,7 @@ and resumes. It prints a transaction only when it has all of it, and holds a lar
                 {"-table TABLE", "only this table or pattern; may be repeated"},
                 {"-no-follow", "end at the present"},
                 {"-format FORMAT", "json, which is the default, or debezium"},
+                {"-skip-truncates", "leave out Debezium's op t, at which readers such as Flink's fail"},
                 {"-post URL", "post the events as JSON arrays, in order and at least once; needs -cursor"},
                 {"-batch N", "post at most N events and N kB in one request (100)"},
                 {"-timeout DURATION", "how long the webhook may be silent before a retry (30s)"},
