@@ -403,7 +403,8 @@ void note_locks(State& state, int at, int n, int flags) {
   } else if (at == 0) {
     if (state.is_queued && state.index && state.read_locks != 0)
       locks ? state.restart.write_locked() : state.restart.write_unlocked(state.index);
-    locks ? state.gate->write_locked() : state.gate->write_unlocked();
+    const bool is_writer = state.index && state.read_locks != 0;
+    locks ? state.gate->write_locked(is_writer && is_all_backfilled(state.index)) : state.gate->write_unlocked();
   }
 }
 

@@ -52,6 +52,8 @@ bool checkpoint(Binding& binding, const std::string& database, Microseconds pati
 
 }  // namespace
 
+bool is_all_backfilled(const volatile void* index) { return backfilled_of(index) >= frames_of(index); }
+
 void WalRestart::write_unlocked(volatile void* index) {
   own_frames_ = frames_of(index);
   has_met_writer_ = WriterQueue(index).is_reserved();
@@ -64,7 +66,7 @@ void WalRestart::wait_ended(volatile void* index) {
 void WalRestart::run_if_due(volatile void* index, Binding& binding, const std::string& database) noexcept try {
   // A program whose writers never meet may have no busy timeout.
   if (std::exchange(own_frames_, 0) == 0 || !has_met_writer_ || binding.is_guest()) return;
-  if (frames_of(index) < kRestartFrames || backfilled_of(index) >= frames_of(index)) return;
+  if (frames_of(index) < kRestartFrames || is_all_backfilled(index)) return;
   int role = LITEFS_ROLE_STARTING;
   if (litefs_role(&binding.handle(), &role) != LITEFS_OK || role != LITEFS_ROLE_PRIMARY) return;
   if (!binding.begin_wal_restart(database)) return;

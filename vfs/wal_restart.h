@@ -16,6 +16,9 @@
 
 namespace litefs {
 
+// Whether the database file has all of the WAL's frames. `index` is the wal-index's first block.
+bool is_all_backfilled(const volatile void* index);
+
 class WalRestart {
  public:
   void write_locked() { began_ = std::chrono::steady_clock::now(); }

@@ -70,7 +70,8 @@ class FileGate {
   virtual void synced(FileKind kind, const Status& synced) = 0;
 
   // A connection has taken the lock WAL_WRITE; it has given the lock back.
-  virtual void write_locked() = 0;
+  // `restarts_wal`: it is a writer that finds all of the WAL in the database file.
+  virtual void write_locked(bool restarts_wal) = 0;
   virtual void write_unlocked() = 0;
   // A commit frame has been written to -wal.
   virtual void commit_frame_written() = 0;

@@ -137,6 +137,7 @@ Status LocalGate::wal_opened() {
   { MutexLock ended(database->client_end()); }
   const uint64_t opens = database->wal_index().opens();
   if (!TRY(node_.index_in_use(name_))) database->wal_index().note_unused(opens);
+  TRY(database->foreign_writes().capture_before_wal_opens());
   TRY(database->wal().wal_opened());
   notify_commit(database);  // a recovery may find more than was captured
   return {};
@@ -156,6 +157,14 @@ Status LocalGate::index_unmapped() {
 }
 
 Status LocalGate::before_index_unlink() { return TRY(database())->gate().before_unlink(FileKind::kShm); }
+
+void LocalGate::write_locked(bool restarts_wal) {
+  write_locked_ = true;
+  Database* const opened = opened_;
+  if (!restarts_wal || !opened) return;
+  if (const Status captured = opened->foreign_writes().capture_before_wal_restarts(); !captured.ok())
+    node_.node().environment().log.warning("capture failed").kv("database", name_).error(captured.error());
+}
 
 void LocalGate::write_unlocked() {
   write_locked_ = false;

@@ -47,7 +47,7 @@ class LocalGate final : public OwnerGate {
   void unlinked(FileKind kind) override;
   Result<bool> before_sync(FileKind kind) override;
   void synced(FileKind kind, const Status& synced) override;
-  void write_locked() override { write_locked_ = true; }
+  void write_locked(bool restarts_wal) override;
   void write_unlocked() override;
   void commit_frame_written() override;
 

@@ -54,7 +54,7 @@ class RemoteGate final : public OwnerGate {
   void unlinked(FileKind kind) override;
   Result<bool> before_sync(FileKind kind) override;
   void synced(FileKind, const Status&) override {}
-  void write_locked() override {}
+  void write_locked(bool) override {}
   void write_unlocked() override {}
   void commit_frame_written() override {}
 

@@ -187,8 +187,8 @@ void RetryingGate::synced(FileKind kind, const Status& synced) {
   if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().synced(kind, synced);
 }
 
-void RetryingGate::write_locked() {
-  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().write_locked();
+void RetryingGate::write_locked(bool restarts_wal) {
+  if (std::shared_ptr<OwnerGate> gate = current_gate()) gate->in_role().write_locked(restarts_wal);
 }
 
 void RetryingGate::write_unlocked() {

@@ -39,7 +39,7 @@ class RetryingGate final : public FileGate {
   void unlinked(FileKind kind) override;
   Result<bool> before_sync(FileKind kind) override;
   void synced(FileKind kind, const Status& synced) override;
-  void write_locked() override;
+  void write_locked(bool restarts_wal) override;
   void write_unlocked() override;
   void commit_frame_written() override;
 

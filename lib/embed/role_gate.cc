@@ -26,7 +26,7 @@ void ReplicaGate::synced(FileKind kind, const Status& synced) {
 
 void ReplicaGate::checkpoint_begins() { owner_.checkpoint_begins(); }
 void ReplicaGate::checkpoint_ended() { owner_.checkpoint_ended(); }
-void ReplicaGate::write_locked() { owner_.write_locked(); }
+void ReplicaGate::write_locked(bool) { owner_.write_locked(false); }
 void ReplicaGate::write_unlocked() { owner_.write_unlocked(); }
 
 }  // namespace litefs

@@ -29,7 +29,7 @@ class ReplicaGate final : public FileGate {
   // Handed on, as a promotion may come between the two of a pair.
   void checkpoint_begins() override;
   void checkpoint_ended() override;
-  void write_locked() override;
+  void write_locked(bool restarts_wal) override;
   void write_unlocked() override;
 
   // SQLite's own business.

@@ -221,6 +221,67 @@ class PairTest(Case):
                 self.first = embedded_node(self.top, "first")
 
 
+class BypassTest(Case):
+    """A plain SQLite, such as an operator's shell, writes the file of a running primary."""
+    SMALL, LARGE = "INSERT INTO u VALUES(1);", "INSERT INTO u VALUES(randomblob(5000000));"
+    ROWS = "SELECT (SELECT count(*) FROM t), count(*), sum(length(x)) FROM u"
+
+    def begin(self, mode="WAL"):
+        self.primary, self.replica = self.start_pair()
+        self.primary.open()
+        for statement in (f"PRAGMA journal_mode={mode}", "CREATE TABLE t(x)", "CREATE TABLE u(x)"):
+            self.primary.sql(statement)
+        return self.primary
+
+    def bypass(self, script):
+        with contextlib.closing(self.first.connect("app.db")) as plain:
+            plain.executescript(script)
+
+    def assert_replica_has_all(self):
+        """After the application's next commit."""
+        self.primary.open("d").sql("INSERT INTO t VALUES(1)", "d")
+        self.replica.open().sql(f"SELECT litefs_wait({self.primary.value('SELECT litefs_txid()', 'd')}, 4000000)")
+        self.assertEqual(self.replica.sql(self.ROWS), self.primary.sql(self.ROWS, "d"))
+        self.assertEqual(self.replica.value("PRAGMA integrity_check"), "ok")
+
+    def test_with_a_rollback_journal(self):
+        self.begin("DELETE")
+        self.bypass(self.SMALL)
+        self.assert_replica_has_all()
+
+    def test_beside_an_open_wal(self):
+        self.begin()
+        for script in (self.SMALL + "PRAGMA wal_checkpoint", self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)",
+                       self.SMALL + "PRAGMA wal_checkpoint; INSERT INTO t VALUES(2)", self.LARGE * 3):
+            self.bypass(script)
+            self.assert_replica_has_all()
+
+    def test_after_the_applications_own_checkpoint(self):
+        self.begin().sql("PRAGMA wal_checkpoint")
+        self.bypass(self.SMALL + "PRAGMA wal_checkpoint")
+        self.assert_replica_has_all()
+
+    def test_before_the_last_close(self):
+        self.begin()
+        self.bypass(self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)")
+        self.primary.do("close", "c")
+        self.assert_replica_has_all()
+
+    def test_before_a_connection_that_only_reads(self):
+        self.begin().do("close", "c")
+        self.bypass(self.SMALL + self.LARGE)
+        self.primary.open().sql(self.ROWS)
+        self.primary.do("close", "c")
+        self.assert_replica_has_all()
+
+    def test_before_a_stop(self):
+        self.begin().do("close", "c")
+        self.bypass(self.SMALL)
+        self.primary.stop()
+        self.primary = self.start_primary()
+        self.assert_replica_has_all()
+
+
 class LoadTest(Case):
     def test_a_database_by_its_name_alone_where_it_is_the_default(self):
         node = self.start_primary(LITEFS_DEFAULT="1").open(name="plain.db")

@@ -46,6 +46,11 @@ Status CaptureGate::before_resize(FileKind kind, uint64_t size_bytes) {
 
 void CaptureGate::resized(FileKind kind, uint64_t size_bytes) {
   if (kind == FileKind::kJournal && size_bytes == 0) journal_.truncated();
+  if (kind == FileKind::kDatabase && env_.sharing.may_be_bypassed) {
+    // A rollback journal's commit shrinks the file last, which would look like a write that has bypassed the VFS.
+    CaptureLock lock(state_.mutex);
+    if (state_.life.is(Life::kPrimary) && journal_.is_idle() && files_.in_rollback_mode()) files_.note_at_rest(false);
+  }
   // Where it cannot be made, SQLite makes one that is slower, or says why not.
   if (kind == FileKind::kShm) static_cast<void>(begin_index(paths_, env_.files, size_bytes).ok());
 }
@@ -126,8 +131,9 @@ Status CaptureGate::before_database_write(uint64_t offset_bytes, ByteView data) 
   if (!files_.in_wal_mode()) return journal_.before_database_write(offset_bytes, data);
   if (PLANTED("no-drains")) return {};
   TRY(foreign_.note_unless_checkpoint());
-  Result<bool> drained = wal_.drain_locked(true);
-  return drained.ok() ? Status() : drained.error();
+  TRY(wal_.drain_locked(true));
+  wal_.note_checkpoint();
+  return {};
 }
 
 Status CaptureGate::before_database_resize(uint64_t size_bytes) {
@@ -188,7 +194,7 @@ void CaptureGate::before_wal_emptied() {
   if (!state_.life.is(Life::kPrimary) || state_.current().size_pages == 0) return;
   const Result<std::optional<WalTail::Index>> index = files_.tail.index();
   if (!index.ok() || !index.value() || index.value()->header.max_frame != 0) return;
-  if (foreign_.may_hide_past_wal()) {
+  if (foreign_.may_hide_past_wal() || foreign_.lacks_checkpoint()) {
     foreign_.note();
     return;
   }
@@ -227,7 +233,7 @@ void CaptureGate::wal_unlinked() {
     const Result<FileInfo> followed = files_.tail.wal()->info();
     if (followed.ok() && followed.value().links > 0) return;
   }
-  const bool past_wal = foreign_.was_written_past_wal();
+  const bool past_wal = foreign_.was_written_past_wal() || foreign_.lacks_checkpoint();
   files_.tail.forget();
   files_.tail.set_anchor(WalAnchor());
   state_.move_anchor(WalAnchor());

@@ -11,7 +11,9 @@
 //   rest, each second at the latest);
 // - by a copy of the database that meets a page that is not the captured one, once such a write has been found.
 //
-// All this is for a mount: elsewhere the applications lock the real files, whatever their names.
+// All that is for a mount: elsewhere the applications lock the real files, whatever their names. But the VFS can be
+// bypassed, as by the sqlite3 shell. Such a program's frames are captured as any others. What its checkpoints and
+// journals have put into the file is found by the file's time, or by a WAL that ends without a checkpoint of the VFS.
 #include "db/capture/foreign_writes.h"
 
 #include "env/directory_tree.h"
@@ -48,6 +50,11 @@ bool ForeignWrites::are_known() const {
 
 void ForeignWrites::say_past_wal() {
   were_found_ = true;
+  if (env_.sharing.may_be_bypassed) {
+    env_.log.warning("the database was written without the VFS; what differs is one transaction")
+        .kv("database", paths_.name());
+    return;
+  }
   env_.log
       .error(
           "the database was written past its WAL, by a program that wrote its file directly or into whose container "
@@ -259,9 +266,8 @@ Status ForeignWrites::capture_unless_busy() {
 
 bool ForeignWrites::written_unjournaled() {
   const bool is_noted = noted_ns_ != 0;
-  if ((!journal_.were_writes_unseen() && !is_noted) || state_.life.is_replica() || journal_.is_active() ||
-      files_.in_wal_mode())
-    return false;
+  const bool may_be = is_noted || journal_.were_writes_unseen() || env_.sharing.may_be_bypassed;
+  if (!may_be || state_.life.is_replica() || journal_.is_active() || files_.in_wal_mode()) return false;
   const ControlState& state = state_.control();
   // The file of a deleted database, which is about to go.
   if (state.planned_kind == PlannedKind::kRemove) return false;
@@ -271,12 +277,34 @@ bool ForeignWrites::written_unjournaled() {
     return journal_.were_writes_unseen() && made.ok() && made.value().size_bytes != 0 &&
            is_known_absent(env_.files, paths_.copying());
   }
-  if (!env_.sharing.finds_writes_past_wal && !files_.in_rollback_mode()) return false;
-  if (state.clean_mtime_ns == 0) return is_noted;
+  if (!env_.sharing.finds_writes_past_wal && !env_.sharing.may_be_bypassed && !files_.in_rollback_mode()) return false;
+  if (state.clean_mtime_ns == 0) return is_noted || lacks_checkpoint();
   if (!files_.at_rest_as_noted()) return true;
   noted_ns_ = 0;
   journal_.forget_unseen_writes();
   return false;
+}
+
+Status ForeignWrites::capture_before_wal_opens() {
+  CaptureLock lock(state_.mutex);
+  if (!state_.life.is(Life::kPrimary)) return {};
+  TRY(state_.usable());
+  if (!recorder_.has_prepared() && written_unjournaled()) TRY(capture_unjournaled_locked());
+  return {};
+}
+
+Status ForeignWrites::capture_before_wal_restarts() {
+  CaptureLock lock(state_.mutex);
+  if (!state_.life.is(Life::kPrimary) || recorder_.has_prepared()) return {};
+  TRY(state_.usable());
+  TRY(wal_.drain_locked(true));
+  if (!lacks_checkpoint() && (state_.control().clean_mtime_ns == 0 || files_.at_rest_as_noted())) return {};
+  TRY(compare_past_wal());
+  wal_.note_checkpoint();
+  ControlState state = state_.control();
+  state.clean_mtime_ns = 0;
+  state_.store(state);
+  return {};
 }
 
 Result<bool> ForeignWrites::capture_unjournaled() {
@@ -306,6 +334,7 @@ Result<bool> ForeignWrites::capture_unjournaled_locked() {
   noted_ns_ = 0;
   recorder_.begin();
   TRY(recorder_.forget_failed(journal_.capture_whole_file()));
+  wal_.note_checkpoint();
   // A process that has a WAL elsewhere may have gone on writing: then the file is looked at again.
   ControlState state = state_.control();
   if (compared.ok() && state.clean_mtime_ns != compared.value().mtime_ns) {
@@ -315,7 +344,7 @@ Result<bool> ForeignWrites::capture_unjournaled_locked() {
   }
   if (state.current.position.txid == before.txid) return false;
   were_found_ = true;
-  if (!files_.in_rollback_mode()) {
+  if (env_.sharing.may_be_bypassed || !files_.in_rollback_mode()) {
     note_outside_change(before);
     say_past_wal();
     return true;

@@ -44,6 +44,10 @@ class ForeignWrites {
   Status capture_unsettled();
   // As capture(), but a writer at work is no error: the caller comes again.
   Status capture_unless_busy();
+  // For a connection of the VFS that is about to build on the file, and whose locks keep it as it is: one that opens
+  // the WAL, and a writer that finds all of the WAL in the file.
+  Status capture_before_wal_opens();
+  Status capture_before_wal_restarts();
 
   // A comparison that began at `before` has ended: what it has recorded, if anything, is an outside change.
   void note_outside_change(const Position& before) REQUIRES(capture_mutex);
@@ -71,6 +75,10 @@ class ForeignWrites {
   Result<bool> compare_past_wal() REQUIRES(capture_mutex);
   // Whether the file was written since the last capture while no journal told of it, and no WAL that lies beside it.
   bool written_unjournaled() REQUIRES(capture_mutex);
+  // For a WAL that has ended: whether a program without the VFS has checkpointed it, and so may have added commits.
+  bool lacks_checkpoint() REQUIRES(capture_mutex) {
+    return env_.sharing.may_be_bypassed && wal_.has_commits_since_checkpoint();
+  }
 
   // Whether nothing is left to be captured, as far as is known.
   bool is_idle() REQUIRES(capture_mutex) { return noted_ns_ == 0 && !past_wal_hidden_; }

@@ -120,7 +120,7 @@ Status JournalCapture::capture() {
 }
 
 // Each transaction raises the change counter by one; in EXCLUSIVE mode only the first does. One of which we saw no end
-// can only be of two writers at once, which SQLite 3.40 does not always prevent in EXCLUSIVE mode.
+// has bypassed the VFS, or is of two writers at once, which SQLite 3.40 does not always prevent in EXCLUSIVE mode.
 bool JournalCapture::missed_transaction(const DatabaseHeader& header) {
   const uint32_t captured = state_.control().change_counter;
   return captured != 0 && header.change_counter - captured > 1;
@@ -144,7 +144,7 @@ Result<std::unique_ptr<FileChanges>> JournalCapture::changes() {
     pages.size_after = header->effective_size(opened.value().size_bytes);
     TRY(check_size_is_possible(paths_.database(), pages.size_after, opened.value().size_bytes / pages.page_size));
     pages.replaces = recorder_.size_pages() == 0 || pages.page_size != state_.control().page_size;
-    if (were_writes_unseen_ && !pages.replaces && missed_transaction(*header)) {
+    if ((were_writes_unseen_ || env_.sharing.may_be_bypassed) && !pages.replaces && missed_transaction(*header)) {
       env_.log.warning("a transaction passed unseen; comparing all pages").kv("database", paths_.name());
       compare_all_ = true;
     }

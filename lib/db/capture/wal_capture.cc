@@ -32,6 +32,13 @@ Status WalCapture::drain(bool urgent) {
   return drain_to_device();
 }
 
+Status WalCapture::drain_for_checkpoint() {
+  TRY(drain(true));
+  CaptureLock lock(state_.mutex);
+  note_checkpoint();
+  return {};
+}
+
 // The checkpoint that is under way makes the WAL overwritable: what SQLite made durable there must be so here. On a
 // replica nothing is captured, and the log is to be ahead of the file.
 Status WalCapture::drain_to_device() {
@@ -113,6 +120,10 @@ Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
         } else if (unasked_since_ns == 0 && state_.life.is(Life::kPrimary)) {
           unasked_since_ns = env_.clock.monotonic_ns();
         }
+        // The last generation has ended without a checkpoint of the VFS, and may have had further commits.
+        const bool has_restarted = transaction.end().salts != std::exchange(last_salts_, transaction.end().salts);
+        if (has_restarted && env_.sharing.may_be_bypassed && has_commits_since_checkpoint()) suspect_file(true);
+        last_commit_epoch_ = state_.epoch;
         return capture_transaction(transaction);
       },
       options);

@@ -55,6 +55,7 @@ class WalCapture {
   // is synced too when the application syncs, also on a replica. Not urgent: the caller is a reader, who in chain mode
   // waits up to ChainTrust::kHeldMaxNs for a commit that does not count yet.
   Status drain(bool urgent);
+  Status drain_for_checkpoint();
   // As drain(true).
   Status drain_to_device() REQUIRES(capture_mutex);
   // As drain(), for the poller: answers whether anything was new, or will be in a moment; never waits for a torn
@@ -102,6 +103,9 @@ class WalCapture {
   // At a start while other processes go on using the files.
   Status take_over() REQUIRES(capture_mutex);
 
+  // A WAL can be restarted only after a checkpoint that follows its last commit. These tell whether one was seen.
+  void note_checkpoint() REQUIRES(capture_mutex) { last_commit_epoch_ = {}; }
+  bool has_commits_since_checkpoint() REQUIRES(capture_mutex) { return last_commit_epoch_ == state_.epoch; }
   // Whether nothing is left to be captured, where there is no WAL.
   bool is_idle() REQUIRES(capture_mutex) { return wal_syncs_ == 0 && !suspect_; }
   // Whether nothing is left to be captured beside a WAL. Drains the WAL first, where no application has it open.
@@ -133,6 +137,8 @@ class WalCapture {
 
   int asked_ GUARDED_BY(capture_mutex) = 0;  // commits that have asked, and are not published yet
   bool warned_of_frames_ GUARDED_BY(capture_mutex) = false;
+  std::optional<Epoch> last_commit_epoch_ GUARDED_BY(capture_mutex);  // nothing: a checkpoint has followed it
+  WalSalts last_salts_ GUARDED_BY(capture_mutex){};                   // of that commit
   bool suspect_ GUARDED_BY(capture_mutex) = false;  // a page changed that no frame explains; control knows, too
   uint64_t written_behind_bytes_ GUARDED_BY(capture_mutex) = 0;  // of the WAL
   Bytes page_ GUARDED_BY(capture_mutex);

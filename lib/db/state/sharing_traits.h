@@ -9,6 +9,7 @@ struct SharingTraits {
   bool uses_real_files = front_end != kMount;        // applications open and lock the files in DATA/db themselves
   bool tells_of_wal_close = front_end == kMount;     // the node hears when the last application closes a -wal
   bool finds_writes_past_wal = front_end == kMount;  // as db/capture/foreign_writes.cc describes
+  bool may_be_bypassed = front_end == kVfs;          // a plain SQLite can write the files, of which nothing tells
   bool keeps_directory = front_end == kMount;        // it shows the DATA/db of its start, even if that is replaced
   bool writes_unasked = front_end == kPlain;         // applications make and write files without asking the node
   bool pins_wal = front_end == kPlain;               // a primary keeps WAL mode, and captures only with a WalPin

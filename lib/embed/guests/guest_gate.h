@@ -35,7 +35,7 @@ class GuestGate final : public FileGate {
   void resized(FileKind /*kind*/, uint64_t /*size_bytes*/) override {}
   void unlinked(FileKind /*kind*/) override {}
   void synced(FileKind /*kind*/, const Status& /*synced*/) override {}
-  void write_locked() override {}
+  void write_locked(bool) override {}
   void write_unlocked() override {}
   void commit_frame_written() override {}
 
