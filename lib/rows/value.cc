@@ -87,7 +87,7 @@ size_t unfinished_bytes(ByteView text, TextEncoding encoding) {
 }  // namespace
 
 std::string_view Value::content() const {
-  return {bytes.data(), type == Type::kOmitted ? kOmissionHeadBytes : bytes.size()};
+  return std::string_view(bytes).substr(0, type == Type::kOmitted ? kOmissionHeadBytes : bytes.size());
 }
 
 Omission Omission::of(const Value& value) {

@@ -291,5 +291,12 @@ TEST_CASE("a damaged page gives rows or an error that names its cause") {
   CHECK(errors > 0);
 }
 
+TEST_CASE("omitted values without bytes, as those of an R*Tree, are equal whatever their memory held") {
+  Value used = Value::text("former bytes");
+  used.type = Value::Type::kOmitted;
+  used.bytes.clear();
+  CHECK(used == Value{Value::Type::kOmitted});
+}
+
 }  // namespace
 }  // namespace litefs::rows
