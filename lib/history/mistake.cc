@@ -57,6 +57,11 @@ std::string Mistake::Table::name_of(const Row& version) const {
   return layout.name() + ":" + key_text(layout, rowid_of(version), version);
 }
 
+void Mistake::raise_sequence(const Row& row) {
+  int64_t& least = sequences[row[0].bytes];
+  least = std::max(least, row[1].number);
+}
+
 Status Mistake::for_each(const Table& table, const TakeVersions& take) {
   return versions.for_each(table.group, wrong_ones(table, take));
 }

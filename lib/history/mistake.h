@@ -95,12 +95,14 @@ struct Mistake {
   RowPairs versions{};
   int64_t last_group = 0;
   std::set<std::string> virtual_tables{};           // those that it has written
-  std::map<std::string, int64_t> sequences{};       // the wanted values of sqlite_sequence
+  std::map<std::string, int64_t> sequences{};       // the least values of sqlite_sequence
   std::map<std::string, Parent> parents{};          // the tables that foreign keys refer to
   std::vector<Upkeep> upkeep{};                     // of all schemas since
   std::map<std::string, std::set<int64_t>> left{};  // by full-text table: the rowids of rows that are skipped
   UndoOutcome found{};                              // the conflicts with later writes, and what those have undone
 
+  // To that of this row of sqlite_sequence.
+  void raise_sequence(const Row& row);
   // The rows that are wrong, in the order of their keys.
   Status for_each(const Table& table, const TakeVersions& take);
   // The wanted and the live version. Both are empty if the row is not wrong.

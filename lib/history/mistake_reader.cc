@@ -129,8 +129,7 @@ bool MistakeReader::is_followed(const Schema& schema, const std::string& table) 
     return entry.second.owner == name || std::ranges::any_of(mistake_.upkeep, feeds_it) ||
            std::ranges::any_of(entry.second.layout.foreign_keys(), is_parent);
   };
-  return table == kSequenceTable || mistake_.sequences.contains(table) ||
-         std::ranges::any_of(mistake_.tables, is_needed);
+  return std::ranges::any_of(mistake_.tables, is_needed);
 }
 
 Mistake::Table* MistakeReader::find(const std::string& table) {
@@ -235,24 +234,18 @@ Status MistakeReader::take_row(const RowChange& change) {
   return range_.progress(0, 0);
 }
 
+// An id of AUTOINCREMENT is never given out twice, so only a sequence that the mistake has lowered is set back.
 void MistakeReader::note_sequence(const RowChange& change) {
-  for (const Row* row : {change.before, change.after}) {
-    if (!row || row->size() != 2) continue;
-    const std::string& name = (*row)[0].bytes;
-    if (is_mistake_ && is_chosen(name)) mistake_.sequences.emplace(name, row == change.before ? (*row)[1].number : 0);
-    const auto wanted = mistake_.sequences.find(name);
-    if (!is_mistake_ && row == change.after && wanted != mistake_.sequences.end())
-      wanted->second = std::max(wanted->second, (*row)[1].number);
-  }
+  const Row *const before = change.before, *const after = change.after;
+  if (!is_mistake_ || !before || before->size() != 2 || !is_chosen((*before)[0].bytes)) return;
+  if (after && after->front() == before->front() && after->back().number >= before->back().number) return;
+  mistake_.raise_sequence(*before);
 }
 
 // SQLite gives out only rowids again by itself. A row that returns as it was, as after an undo, is the same parent.
 void MistakeReader::note_parent(const RowChange& change) {
   const TableLayout& table = change.table;
   if (!table.has_rowid() || table.has_hidden_rowid() || (change.before && change.after)) return;
-  const auto sequence = mistake_.sequences.find(table.name());
-  if (!is_mistake_ && change.after && sequence != mistake_.sequences.end())
-    sequence->second = std::max(sequence->second, change.rowid);
   const auto parent = mistake_.parents.find(lower_case(table.name()));
   if (parent == mistake_.parents.end()) return;
   parent->second.key_name = lower_case(table.columns()[table.key()[0]].name);

@@ -43,9 +43,9 @@ class UndoTransaction {
         if (is_part == (table.owner != name) && table.kind != Kind::kMembers) TRY(explained(name, undo_one(table)));
       }
     }
-    TRY(set_sequences());
-    if (is_refused()) return outcome_;
     TRY(read_schema());
+    for (const auto& [name, least] : mistake_.sequences) TRY(set_sequence(name, least));
+    if (is_refused()) return outcome_;
     for (const UndoOutcome::Table& table : outcome_.tables) {
       if (checks_parsed) TRY(explained(table.name, check_children_parsed(table)));
     }
@@ -182,26 +182,19 @@ class UndoTransaction {
   Status note_sequence(const Mistake::Table& table) {
     if (!schema_.find("table", "sqlite_sequence")) return {};
     for (const Row& row : TRY(query(db_, "SELECT * FROM sqlite_sequence")))
-      if (row[0].bytes == table.layout.name()) mistake_.sequences.emplace(row[0].bytes, row[1].number);
+      if (row[0].bytes == table.layout.name()) mistake_.raise_sequence(row);
     return {};
   }
 
-  // A row that was skipped may have a higher id than the wanted value.
-  Status set_sequences() {
-    TRY(read_schema());
-    for (const auto& [name, wanted] : mistake_.sequences) {
-      if (!schema_.find("table", name) || !schema_.find("table", "sqlite_sequence")) continue;
-      const std::string table = sql_value(Value::text(name)), own = " FROM main.sqlite_sequence WHERE name=" + table;
-      const std::string value =
-          "(SELECT max(ifnull(max(_rowid_),0)," + std::to_string(wanted) + ") FROM main." + sql_name(name) + ")";
-      const std::string is_right = "(SELECT ifnull(max(seq),0)" + own + ")=" + value;
-      if (writer_.has_tried_all() && TRY(db_.value("SELECT " + is_right)) == "1") continue;
-      const std::string known = std::to_string(std::max(wanted, TRY(query(db_, "SELECT max(seq)" + own))[0][0].number));
-      TRY(writer_.run("DELETE" + own + " AND seq<=" + known, "NOT EXISTS(SELECT 1" + own + ")"));
-      TRY(writer_.run("REPLACE INTO main.sqlite_sequence SELECT " + table + "," + value + " WHERE " + value, is_right));
-      if (outcome_.tables.empty()) outcome_.tables.push_back({.name = "sqlite_sequence", .reverted = 1});
-    }
-    return {};
+  Status set_sequence(const std::string& name, int64_t least) {
+    if (!schema_.find("table", name) || !schema_.find("table", "sqlite_sequence")) return {};
+    const std::string table = sql_value(Value::text(name)), own = " FROM main.sqlite_sequence WHERE name=" + table;
+    const std::string value = std::to_string(least), is_right = "EXISTS(SELECT 1" + own + " AND seq>=" + value + ")";
+    if (writer_.has_tried_all() && TRY(db_.value("SELECT " + is_right)) == "1") return {};
+    if (outcome_.tables.empty()) outcome_.tables.push_back({.name = "sqlite_sequence", .reverted = 1});
+    TRY(writer_.run("DELETE" + own + " AND seq<" + value, "NOT EXISTS(SELECT 1" + own + " AND seq<" + value + ")"));
+    return writer_.run("REPLACE INTO main.sqlite_sequence SELECT " + table + "," + value + " WHERE NOT " + is_right,
+                       is_right);
   }
 
   bool is_concerned(const std::string& name) const { return mistake_.tables.contains(lower_case(name)); }

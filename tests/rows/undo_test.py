@@ -52,7 +52,7 @@ POSTS = "INSERT INTO post(id, title) VALUES(1, 'word'), (2, 'word'); INSERT INTO
 
 
 def content_of(db):
-    queries = [f"SELECT * FROM {name}" for name in ("post", "vote", "box", "sqlite_sequence", *KEYED)]
+    queries = [f"SELECT * FROM {name}" for name in ("post", "vote", "box", *KEYED)]
     queries += [f"SELECT rowid, {n} FROM {name} WHERE {name} MATCH 'w{n}'" for name in SEARCHES for n in range(3)]
     return {query: set(db.execute(query)) for query in [*queries, "SELECT name, sql FROM sqlite_schema"]}
 
@@ -174,6 +174,14 @@ class Undo(PastCase):
         self.assertIn("a missing row of orders", self.refused(mistake, "-skip-conflicts"))
         self.ask("undo", f"{mistake}..{later}", "-apply")
         self.assertEqual(self.select("SELECT max(id), max(of) FROM orders, items"), [(4, 4)])
+
+    def test_autoincrement_gives_no_id_twice(self):
+        self.begin(SHOP)
+        for mistake, next_id in (("INSERT INTO orders(note) VALUES('wrong')", 6), ("DELETE FROM sqlite_sequence", 7),
+                                 ("UPDATE sqlite_sequence SET seq=1", 8), ("DROP TABLE orders", 9)):
+            self.undo_both_ways(self.commit(mistake))
+            self.assertEqual(self.select("INSERT INTO orders(note) VALUES('next') RETURNING id"), [(next_id,)])
+            self.commit("DELETE FROM orders WHERE note='next'")
 
     def test_a_new_row_with_a_freed_id_is_not_changed_and_gets_no_children(self):
         self.begin("CREATE TABLE users(id INTEGER PRIMARY KEY, name, on_); INSERT INTO users VALUES(1, 'old', 0); "
@@ -356,7 +364,7 @@ class Undo(PastCase):
         self.begin(BLOG)
         fresh = itertools.count(1000)
         for _ in range(ROUNDS):
-            self.commit(f"""DELETE FROM post; DELETE FROM box; DELETE FROM sqlite_sequence;
+            self.commit(f"""DELETE FROM post; DELETE FROM box;
                 {numbers(6)} INSERT INTO post(id, title, shown) SELECT i, 'w' || (i%3), i>2 FROM n;
                 {numbers(12)} INSERT INTO vote SELECT i, 1+i%6, 1 FROM n;
                 {numbers(120)} INSERT INTO box SELECT i, i/7.0, i+1, i FROM n;""" + "".join(
