@@ -37,6 +37,12 @@ bool move_sum(Value& sum, const Value& from, const Value& to) {
   return true;
 }
 
+bool selects_by_key(const Upkeep& upkeep, const Mistake::Table& target) {
+  const std::vector<size_t>& key = target.layout.key();
+  return target.name == upkeep.target && key.size() == 1 && upkeep.selectors.size() == 1 &&
+         upkeep.inputs.contains(lower_case(target.layout.columns()[key[0]].name));
+}
+
 // An R*Tree's versions lack the values that a transaction has not changed.
 void fill_in(Row& row, const Row& from) {
   for (size_t i = 0; i < std::min(row.size(), from.size()); ++i) {
@@ -50,6 +56,7 @@ void LaterWrites::begin(TxId txid, bool is_mistake, bool may_renumber) {
   name_ = "transaction " + short_txid(txid);
   is_mistake_ = is_mistake;
   may_renumber_ = may_renumber;
+  renumbered_.clear();
   activity_.assign(mistake_.upkeep.size(), {});
   // A mistake's rows go straight into an empty group, if their table has no wrong ones yet.
   for (auto& [name, table] : mistake_.tables) {
@@ -65,6 +72,7 @@ Status LaterWrites::add(Mistake::Table* table, const TableLayout& layout, const 
   for (size_t i = 0; table && old && now && !matters && i < layout.columns().size(); ++i)
     matters = before[i] != after[i] && keeper_of(*table, i);
   if (table && !matters) matters = TRY(mistake_.find(*table, key)) != std::pair<Row, Row>();
+  if (table && !matters && may_renumber_ && now && !has_key(layout, after)) renumbered_.insert(table->name);
   if (!matters) return mistake_.upkeep.empty() ? Status() : note_activity(layout, {before, after, before, after});
   if (!step_) step_ = TRY(RowPairs::create());
   stepped_.insert(table->name);
@@ -85,9 +93,10 @@ Status LaterWrites::finish() {
     }));
   }
   if (stepped_.empty()) return {};
+  const std::vector<std::string> names = sources_first();
   for (const bool applies : {false, true}) {
     if (!applies && (is_mistake_ || mistake_.upkeep.empty())) continue;
-    for (const std::string& name : stepped_) {
+    for (const std::string& name : names) {
       Mistake::Table& table = mistake_.tables.at(name);
       TRY(step_->for_each(table.group, [&](const std::string& key, const Row* before, const Row* after) -> Status {
         Write write = TRY(write_of(table, key, before, after));
@@ -100,12 +109,29 @@ Status LaterWrites::finish() {
   return step_->clear();
 }
 
+// A sum may be the input of another.
+std::vector<std::string> LaterWrites::sources_first() const {
+  std::vector<std::string> names(stepped_.begin(), stepped_.end());
+  for (size_t round = 1; round < names.size(); ++round) {
+    for (const Upkeep& one : mistake_.upkeep) {
+      const auto source = std::ranges::find(names, one.source), target = std::ranges::find(names, one.target);
+      if (one.kind == Upkeep::Kind::kSum && target < source && source != names.end())
+        std::rotate(target, target + 1, source + 1);
+    }
+  }
+  return names;
+}
+
 Status LaterWrites::survey(Mistake::Table& table) {
   table.wrong_rows = 0;
   return mistake_.for_each(table, [&](const std::string&, const Row& wanted, const Row& live) {
     ++table.wrong_rows;
     for (size_t i = 0; i < mistake_.upkeep.size(); ++i) {
       const Upkeep& one = mistake_.upkeep[i];
+      const bool is_target = one.target == table.owner && !one.goes_with_row();
+      if (is_target && one.finds_row && table.kind != Mistake::Table::Kind::kMembers && !selects_by_key(one, table) &&
+          one.misreads(table.layout, wanted, live))
+        misread_[i] = table.name;
       if (one.kind != Upkeep::Kind::kDerived || one.source != table.name) continue;
       for (const Row* row : {&wanted, &live}) {
         if (!row->empty() && one.depends_on(table.layout, wanted, live))
@@ -129,9 +155,7 @@ Result<LaterWrites::Write> LaterWrites::write_of(Mistake::Table& table, const st
                        !(write.was_wrong && table.keys.is_tied(key));
   write.moved = write.is_by_column ? write.wanted : write.after;
   for (size_t i = 0; write.is_by_column && i < table.layout.columns().size(); ++i) {
-    if (write.before[i] == write.after[i]) continue;
-    const Upkeep* const keeper = keeper_of(table, i);
-    if (!keeper || keeper->kind != Upkeep::Kind::kSum) write.moved[i] = write.after[i];
+    if (write.before[i] != write.after[i] && !follow_sum(table, i, write)) write.moved[i] = write.after[i];
   }
   // A row that returns may have another rowid.
   if (table.are_same(write.wanted, write.moved)) write.moved = write.wanted;
@@ -147,41 +171,86 @@ const Upkeep* LaterWrites::keeper_of(const Mistake::Table& table, size_t column)
   return found;
 }
 
+// Of all sources of a sum.
+LaterWrites::Activity LaterWrites::activity_of(const Mistake::Table& table, size_t column) const {
+  const Upkeep* const keeper = keeper_of(table, column);
+  Activity all;
+  for (size_t k = 0; keeper && keeper->kind == Upkeep::Kind::kSum && k < activity_.size(); ++k) {
+    const Activity& one = activity_[k];
+    if (mistake_.upkeep[k].keeps(table.name, table.layout.columns()[column]))
+      all = {all.repairs || one.repairs, all.changes || one.changes, all.writes || one.writes};
+  }
+  return all;
+}
+
+// Moves the wanted value of a written column. False: it is no sum, or its sources do not explain the write.
+bool LaterWrites::follow_sum(const Mistake::Table& table, size_t column, Write& write) const {
+  const Activity all = activity_of(table, column);
+  if (all.repairs) return !all.changes;
+  Value sum = write.wanted[column];
+  if (!all.writes || sum == write.before[column] || !move_sum(sum, write.before[column], write.after[column]))
+    return false;
+  write.moved[column] = sum;
+  return true;
+}
+
 Status LaterWrites::note_activity(const TableLayout& layout, const Write& write) {
   const std::string name = lower_case(layout.name());
-  const Upkeep* mixed = nullptr;
+  const Upkeep *mixed = nullptr, *misled = nullptr;
   for (size_t i = 0; i < activity_.size(); ++i) {
     const Upkeep& one = mistake_.upkeep[i];
     if (one.source != name) continue;
+    const bool changes = one.depends_on(layout, write.wanted, write.moved), edits = write.wanted != write.moved;
     Activity& activity = activity_[i];
-    activity.writes = activity.writes || write.wanted != write.moved;
-    if (!one.depends_on(layout, write.wanted, write.moved)) {
-      activity.repairs = activity.repairs || one.depends_on(layout, write.before, write.after);
-      continue;
-    }
-    activity.changes = true;
-    if (write.is_by_column && one.depends_on(layout, write.wanted, write.before)) mixed = &one;
+    activity.changes = activity.changes || changes;
+    activity.repairs = activity.repairs || (!changes && one.depends_on(layout, write.before, write.after));
+    // A trigger may count edits of any column. Between the rows of one table, a recount by hand looks the same.
+    const bool counts_edits = one.event == "update" && (one.is_local || one.source != one.target);
+    activity.writes = activity.writes || changes || (edits && counts_edits);
+    // The new value of a formula does not depend on an input that the transaction has overwritten.
+    const bool is_formula = one.kind == Upkeep::Kind::kFormula;
+    if (changes && write.is_by_column &&
+        one.depends_on(layout, is_formula ? write.moved : write.wanted, is_formula ? write.after : write.before))
+      mixed = &one;
+    const bool passes_insertion = one.event == "delete" || (one.follows_rowid && one.finds_row);
+    if (!(changes || (edits && one.follows_rowid)) || (write.before.empty() && passes_insertion)) continue;
     for (const Row* row : {&write.before, &write.after}) {
-      if (!row->empty() && one.kind != Upkeep::Kind::kVirtualTable) TRY(note_dependence(i, layout, *row));
+      if (!row->empty() && TRY(has_misread(i, layout, *row))) misled = &one;
     }
   }
-  if (mixed) conflict(layout, write.after, "has run triggers on its wrong values", mixed);
+  const Row& row = write.after.empty() ? write.before : write.after;
+  if (misled) conflict(layout, row, "has run its triggers while other rows were wrong", misled);
+  if (mixed) conflict(layout, row, "has run triggers on its wrong values", mixed);
   return {};
 }
 
-// A trigger has run for this row of its source. It may have read wrong rows, or have missed a deleted target.
-Status LaterWrites::note_dependence(size_t index, const TableLayout& layout, const Row& row) {
+bool LaterWrites::has_wrong_rows(const std::string& table) const {
+  const auto found = mistake_.tables.find(table);
+  return found != mistake_.tables.end() && found->second.wrong_rows != 0;
+}
+
+// Whether a trigger that has run for this row of its source may have read wrong rows, or have missed a deleted one.
+Result<bool> LaterWrites::has_misread(size_t index, const TableLayout& layout, const Row& row) {
   const Upkeep& one = mistake_.upkeep[index];
   const std::string selection = pack_row(one.selection(layout, row));
-  const auto source = mistake_.tables.find(one.source), target = mistake_.tables.find(one.target);
-  bool is_unknown =
-      source != mistake_.tables.end() && source->second.wrong_rows != 0 && derived_.erase({index, selection});
-  if (!is_unknown && target != mistake_.tables.end()) {
-    const auto [wanted, live] = TRY(mistake_.find(target->second, selection));
-    is_unknown = live.empty() && !wanted.empty();
+  if (has_wrong_rows(one.source) && derived_.erase({index, selection}) != 0) return true;
+  // If the source is wrong too, the target's wrong rows are taken to be those that the source's wrong rows select.
+  const auto target = misread_.find(index);
+  if (target != misread_.end() && has_wrong_rows(target->second) &&
+      (one.selectors.empty() || !has_wrong_rows(one.source)))
+    return true;
+  std::vector<std::pair<std::string, std::string>> lookups;
+  if (!one.goes_with_row()) lookups.emplace_back(one.target, selection);
+  for (const ForeignKey& key : layout.foreign_keys()) {
+    if (one.reads.contains(key.parent)) lookups.emplace_back(key.parent, pack_row({row[key.column]}));
   }
-  if (is_unknown) conflict(layout, row, "has run its triggers while other rows were wrong", &one);
-  return {};
+  for (const auto& [name, key] : lookups) {
+    if (!has_wrong_rows(name)) continue;
+    const Mistake::Table& table = mistake_.tables.at(name);
+    const auto [wanted, live] = TRY(mistake_.find(table, key));
+    if (one.misreads(table.layout, wanted, live)) return true;
+  }
+  return false;
 }
 
 Status LaterWrites::apply(Mistake::Table& table, const std::string& key, Write write) {
@@ -189,16 +258,19 @@ Status LaterWrites::apply(Mistake::Table& table, const std::string& key, Write w
   UndoOutcome& found = mistake_.found;
   const uint64_t conflicts = found.conflict_count;
   if (!is_mistake_ && write.is_by_column) {
-    apply_columns(table, write);
+    check_columns(table, write);
   } else if (!is_mistake_) {
-    const char* const what = write.after.empty()    ? " has deleted it since"
+    // A wrong row that seems deleted may live on under another rowid.
+    const bool is_renumbered = write.after.empty() && renumbered_.contains(table.name);
+    const char* const what = is_renumbered          ? " has renumbered the table's rows"
+                             : write.after.empty()  ? " has deleted it since"
                              : write.before.empty() ? " has used its key again"
                                                     : " has written it since";
-    if (write.was_wrong && write.moved != write.wanted)
+    if (write.was_wrong && (is_renumbered || write.moved != write.wanted))
       mistake_.skip(table, write.wanted, write.before, name_ + what, found);
     if (write.was_wrong) table.keys.skip(key, table.name_of(version));
-    write.wanted = write.after;
   }
+  if (!is_mistake_) write.wanted = write.is_by_column ? write.moved : write.after;
   const bool is_wrong = !table.are_same(write.wanted, write.after);
   if (!is_wrong && !write.was_wrong) return {};
   if (!is_wrong && !is_mistake_ && conflicts == found.conflict_count && ++found.already_undone <= kUndoneExamplesMax)
@@ -208,24 +280,15 @@ Status LaterWrites::apply(Mistake::Table& table, const std::string& key, Write w
   return mistake_.versions.add(table.group, key, is_wrong ? &write.wanted : &none, is_wrong ? &write.after : &none);
 }
 
-void LaterWrites::apply_columns(Mistake::Table& table, Write& write) {
+void LaterWrites::check_columns(const Mistake::Table& table, Write& write) {
   for (size_t i = 0; i < table.layout.columns().size(); ++i) {
     const Column& column = table.layout.columns()[i];
-    const Value &before = write.before[i], &after = write.after[i];
-    Value& wanted = write.wanted[i];
-    if (before == after) continue;
-    const Upkeep* const keeper = keeper_of(table, i);
-    Activity all;
-    for (size_t k = 0; keeper && keeper->kind == Upkeep::Kind::kSum && k < activity_.size(); ++k) {
-      const Activity& one = activity_[k];
-      if (mistake_.upkeep[k].keeps(table.name, column))
-        all = {all.repairs || one.repairs, all.changes || one.changes, all.writes || one.writes};
-    }
-    if (all.repairs ? !all.changes : all.writes && wanted != before && move_sum(wanted, before, after)) continue;
+    const Value &before = write.before[i], &after = write.after[i], &wanted = write.wanted[i];
+    if (before == after || follow_sum(table, i, write)) continue;
     const bool is_clear =
         wanted == before || wanted == after || column.is_generated || is_time_of_update(column, after);
-    if (all.repairs || !is_clear) conflict(table.layout, write.after, "has written its column " + column.name, keeper);
-    wanted = after;
+    if (activity_of(table, i).repairs || !is_clear)
+      conflict(table.layout, write.after, "has written its column " + column.name, keeper_of(table, i));
   }
 }
 

@@ -6,11 +6,13 @@
 // - A sum that triggers keep (upkeep.h) moves by as much as the transaction has moved it. It stays if the transaction
 //   has only given rows their wanted values, as an earlier undo does.
 // - A wrong row that is deleted, replaced, or tied to others (changed_keys.h) is a conflict, unless it is right then.
-// - If a kept value could have several meanings, the conflict cannot be skipped.
+// - If a kept value could have several meanings, the conflict cannot be skipped. That is also so if a trigger has read
+//   a wrong row: its own, its target, or one that its row refers to by a foreign key.
 //
 // Thread rule: one thread at a time.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -42,7 +44,7 @@ class LaterWrites {
   };
   struct Write {
     Row wanted;  // before it
-    Row moved;   // after it, but for sums
+    Row moved;   // after it
     Row before;
     Row after;
     bool was_wrong = false;
@@ -51,16 +53,22 @@ class LaterWrites {
 
   Result<Write> write_of(Mistake::Table& table, const std::string& key, const Row* before, const Row* after);
   const Upkeep* keeper_of(const Mistake::Table& table, size_t column) const;
+  bool follow_sum(const Mistake::Table& table, size_t column, Write& write) const;
+  Activity activity_of(const Mistake::Table& table, size_t column) const;
+  std::vector<std::string> sources_first() const;
   Status note_activity(const TableLayout& layout, const Write& write);
-  Status note_dependence(size_t index, const TableLayout& layout, const Row& row);
+  Result<bool> has_misread(size_t index, const TableLayout& layout, const Row& row);
+  bool has_wrong_rows(const std::string& table) const;
   Status apply(Mistake::Table& table, const std::string& key, Write write);
-  void apply_columns(Mistake::Table& table, Write& write);
+  void check_columns(const Mistake::Table& table, Write& write);
   void conflict(const TableLayout& layout, const Row& row, const std::string& why, const Upkeep* spoils);
 
   Mistake& mistake_;
   std::optional<RowPairs> step_;                      // the transaction's versions of rows that are or may become wrong
   std::set<std::string> stepped_;                     // their tables
+  std::set<std::string> renumbered_;                  // the tables whose rows without a key it may have moved
   std::set<std::pair<size_t, std::string>> derived_;  // by Upkeep: the selections of its wrong rows
+  std::map<size_t, std::string> misread_;             // by Upkeep: its wrong target, in which a selection finds no row
   std::vector<Activity> activity_;                    // by Upkeep
   std::string name_;                                  // "transaction 4d2"
   bool is_mistake_ = false;

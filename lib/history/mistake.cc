@@ -99,6 +99,7 @@ void Mistake::skip(Table& table, const Row& wanted, const Row& live, const std::
   const std::vector<Column>& columns = table.layout.columns();
   std::string spoils = table.kind == Table::Kind::kOpaque ? table.owner : "";
   for (const Upkeep& one : upkeep) {
+    if (one.goes_with_row()) continue;
     const bool is_source = one.source == table.name;
     for (const Row* row : {&wanted, &live}) {
       if (is_source && one.follows_rowid && !row->empty()) left[one.target].insert(rowid_of(*row));

@@ -100,7 +100,8 @@ Status MistakeReader::take(const Position& at, const PageChange& change) {
 Status MistakeReader::learn(const Schema& schema) {
   for (const Upkeep& one : upkeep_of(schema)) {
     if (std::ranges::count(mistake_.upkeep, one) != 0) continue;
-    if (const Mistake::Table* const source = find(one.source); source && source->wrong_rows != 0)
+    const Mistake::Table* const source = find(one.source);
+    if (source && source->wrong_rows != 0 && one.kind != Upkeep::Kind::kFormula)
       return refuse_table(one.source, "transaction " + short_txid(txid_) + " has set up " + kept_text(one));
     mistake_.upkeep.push_back(one);
   }
@@ -124,7 +125,11 @@ bool MistakeReader::is_chosen(const std::string& table) const {
 bool MistakeReader::is_followed(const Schema& schema, const std::string& table) const {
   const std::string name = owner_name(schema, table);
   const auto is_needed = [&](const auto& entry) {
-    const auto feeds_it = [&](const Upkeep& one) { return one.source == name && one.target == entry.first; };
+    const auto feeds_it = [&](const Upkeep& one) {
+      const bool is_read = one.kind != Upkeep::Kind::kVirtualTable && one.reads.contains(entry.first);
+      return one.source == name &&
+             (is_read || (one.target == entry.second.owner && one.kind != Upkeep::Kind::kFormula));
+    };
     const auto is_parent = [&](const ForeignKey& key) { return key.parent == name; };
     return entry.second.owner == name || std::ranges::any_of(mistake_.upkeep, feeds_it) ||
            std::ranges::any_of(entry.second.layout.foreign_keys(), is_parent);
@@ -273,7 +278,7 @@ Status MistakeReader::end_mistake(const PageChange& change) {
                 std::to_string(version));
   TRY(check_mistaken_schema());
   for (const Upkeep& one : mistake_.upkeep) {
-    if (changed_.contains(one.source) && changed_.contains(one.target) &&
+    if (one.kind != Upkeep::Kind::kFormula && changed_.contains(one.source) && changed_.contains(one.target) &&
         is_chosen(one.source) != is_chosen(one.target))
       return Error(ErrorCode::kUnsupported, "-table must name both or none of these tables: " + kept_text(one));
     // A later repair of some of the rows may move a sum that the mistake has left as it was.

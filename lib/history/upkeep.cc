@@ -32,19 +32,28 @@ std::string spaced(WordSpan words) {
   return text;
 }
 
-void add_row_columns(WordSpan words, std::set<std::string>& columns) {
-  for (size_t i = 2; i < words.size(); ++i) {
-    if (words[i - 1] == "." && (words[i - 2] == "new" || words[i - 2] == "old")) columns.insert(words[i]);
+bool is_row_column(WordSpan words, size_t i) {
+  return i >= 2 && words[i - 1] == "." && (words[i - 2] == "new" || words[i - 2] == "old");
+}
+
+void add_inputs(Upkeep& upkeep, WordSpan words) {
+  upkeep.inputs.insert(words.begin(), words.end());
+  for (size_t i = 0; i < words.size(); ++i) {
+    if (!is_row_column(words, i)) upkeep.reads.insert(words[i]);
   }
 }
 
-// Nothing: the new value depends neither on the old one nor on other rows.
-std::optional<Upkeep::Kind> kind_of_value(const Upkeep& upkeep, WordSpan value) {
+bool columns_differ(const std::set<std::string>& names, const TableLayout& table, const Row& one, const Row& other) {
+  for (size_t i = 0; i < table.columns().size(); ++i) {
+    if (one[i] != other[i] && names.contains(lower_case(table.columns()[i].name))) return true;
+  }
+  return false;
+}
+
+Upkeep::Kind kind_of_value(const Upkeep& upkeep, WordSpan value) {
   const std::string text = spaced(value), &name = upkeep.column;
-  if (text.starts_with(" ( select count ( * ) from ")) return Upkeep::Kind::kSum;
-  bool reads_itself = false;
   for (const std::string& prefix : SqlWords{"", upkeep.target + " . ", "old . ", "new . "}) {
-    if (upkeep.source != upkeep.target && (prefix == "old . " || prefix == "new . ")) break;
+    if (!upkeep.is_local && (prefix == "old . " || prefix == "new . ")) break;
     const std::string own = prefix + name;
     for (const std::string& term : {own, "coalesce ( " + own + " , 0 )", "ifnull ( " + own + " , 0 )"}) {
       if (text.starts_with(" " + term + " + ") || text.starts_with(" " + term + " - ") || text == " 1 + " + term + " ")
@@ -53,42 +62,67 @@ std::optional<Upkeep::Kind> kind_of_value(const Upkeep& upkeep, WordSpan value) 
   }
   for (size_t i = 0; i < value.size(); ++i) {
     const bool is_of_other = i >= 2 && value[i - 1] == "." && value[i - 2] != upkeep.target;
-    reads_itself = reads_itself || (value[i] == name && !is_of_other) || value[i] == "select";
+    if ((value[i] == name && !is_of_other) || value[i] == "select") return Upkeep::Kind::kDerived;
   }
-  return reads_itself ? std::optional(Upkeep::Kind::kDerived) : std::nullopt;
+  return Upkeep::Kind::kFormula;
+}
+
+void add_virtual_table(const SchemaObject& target, Upkeep upkeep, WordSpan words, std::vector<Upkeep>& all) {
+  const auto has = [&](const char* word) { return std::ranges::count(words, word) != 0; };
+  const std::optional<std::string> content = external_content(target);
+  Upkeep text = upkeep;
+  add_inputs(text, words);
+  upkeep.kind = Upkeep::Kind::kVirtualTable;
+  upkeep.is_conditional = !upkeep.inputs.empty() || (has("select") && has("where"));
+  upkeep.follows_rowid = target.module().starts_with("fts") && content != "" && (has("rowid") || has("docid"));
+  // The text of such an index is undone, or read anew, with its row. Only the condition is an input.
+  const std::set<std::string>& inputs = upkeep.follows_rowid ? upkeep.selectors : text.inputs;
+  upkeep.inputs.insert(inputs.begin(), inputs.end());
+  all.push_back(upkeep);
+  text.kind = Upkeep::Kind::kFormula;
+  const bool is_plain_copy = !upkeep.is_conditional && !has("|") && !has("select");
+  if (upkeep.follows_rowid && !content && !is_plain_copy) all.push_back(text);
 }
 
 void add_statement(const Schema& schema, Upkeep upkeep, WordSpan words, std::vector<Upkeep>& all) {
   if (words.size() < 4 || words[0] == "select") return;
   const size_t verb = words[1] == "or" ? 3 : 1;
   upkeep.target = words[std::min(words[0] == "update" ? verb : verb + 1, words.size() - 1)];
+  upkeep.finds_row = words[0] == "update" || words[0] == "delete";
   const SchemaObject* const target = schema.find("table", upkeep.target);
   if (!target) return;
-  add_row_columns(words_behind(words, "where"), upkeep.selectors);
-  const auto has = [&](const char* word) { return std::ranges::count(words, word) != 0; };
-  if (target->is_virtual_table()) {
-    const std::optional<std::string> content = external_content(*target);
-    upkeep.kind = Upkeep::Kind::kVirtualTable;
-    upkeep.is_conditional = !upkeep.inputs.empty() || (has("select") && has("where"));
-    upkeep.follows_rowid = target->module().starts_with("fts") && content != "" && (has("rowid") || has("docid"));
+  const WordSpan where = words_behind(words, "where");
+  for (size_t i = 0; i < where.size(); ++i) {
+    if (is_row_column(where, i)) upkeep.selectors.insert(where[i]);
   }
-  // The text of such an index is undone, or read anew, with its row. Only the condition is an input.
-  if (upkeep.follows_rowid) upkeep.inputs.insert(upkeep.selectors.begin(), upkeep.selectors.end());
-  if (!upkeep.follows_rowid) upkeep.inputs.insert(words.begin(), words.end());
-  if (target->is_virtual_table()) return all.push_back(upkeep);
-  if ((words[0] == "replace" || words[2] == "replace") && has("select")) {
+  if (target->is_virtual_table()) return add_virtual_table(*target, upkeep, words, all);
+  if ((words[0] == "replace" || words[2] == "replace") && std::ranges::count(words, "select") != 0) {
     upkeep.kind = Upkeep::Kind::kDerived;
+    add_inputs(upkeep, words);
     return all.push_back(upkeep);
   }
-  WordSpan rest = words_before(words_behind(words, "set"), "where");
-  const bool has_join = place_of(rest, "from") != rest.size();
-  for (; !rest.empty(); rest = words_behind(rest, ",")) {
-    upkeep.column = rest[0] == "(" ? "" : rest[0];
-    const auto kind = kind_of_value(upkeep, words_behind(words_before(rest, ","), "="));
-    upkeep.kind = kind.value_or(Upkeep::Kind::kDerived);
-    if (!kind && !has_join) continue;
-    all.push_back(upkeep);
-    if (upkeep.source == upkeep.target) all.back().inputs.erase(upkeep.column);
+  upkeep.is_local = upkeep.source == upkeep.target && where.size() >= 5 && is_row_column(where, 4) &&
+                    where[0] == where[4] && where[1] == "=";
+  const WordSpan sets = words_before(words_behind(words, "set"), "where"), join = words_behind(sets, "from");
+  for (WordSpan rest = words_before(sets, "from"); !rest.empty(); rest = words_behind(rest, ",")) {
+    const WordSpan value = words_behind(words_before(rest, ","), "=");
+    Upkeep& one = all.emplace_back(upkeep);
+    one.column = rest[0] == "(" ? "" : rest[0];
+    one.kind = kind_of_value(one, value);
+    if (one.kind == Upkeep::Kind::kFormula && !join.empty()) one.kind = Upkeep::Kind::kDerived;
+    if (one.kind == Upkeep::Kind::kFormula) one.inputs.clear();
+    add_inputs(one, value);
+    if (!upkeep.reads.contains(one.column)) one.reads.erase(one.column);
+    if (one.kind == Upkeep::Kind::kDerived) one.reads.insert(one.column);
+    // The row that an upsert proposes has the values of `excluded`.
+    if (one.kind != Upkeep::Kind::kFormula && !one.finds_row) {
+      const WordSpan proposed = words_before(words, "set");
+      one.inputs.insert(proposed.begin(), proposed.end());
+    }
+    for (const WordSpan more : {join, where}) {
+      if (one.kind != Upkeep::Kind::kFormula) add_inputs(one, more);
+    }
+    if (one.source == one.target) one.inputs.erase(one.column);
   }
 }
 
@@ -133,14 +167,16 @@ std::optional<std::string> external_content(const SchemaObject& search) {
 
 bool Upkeep::depends_on(const TableLayout& table, const Row& one, const Row& other) const {
   if (one.empty() || other.empty()) return one.empty() != other.empty() && !follows_rowid;
-  for (size_t i = 0; i < table.columns().size(); ++i) {
-    if (one[i] != other[i] && inputs.contains(lower_case(table.columns()[i].name))) return true;
-  }
-  return false;
+  return columns_differ(inputs, table, one, other);
+}
+
+bool Upkeep::misreads(const TableLayout& table, const Row& wanted, const Row& live) const {
+  return !wanted.empty() && (live.empty() || columns_differ(reads, table, wanted, live));
 }
 
 bool Upkeep::keeps(const std::string& table, const Column& of) const {
-  return kind != Kind::kVirtualTable && table == target && (column.empty() || column == lower_case(of.name));
+  return (kind == Kind::kSum || kind == Kind::kDerived) && table == target &&
+         (column.empty() || column == lower_case(of.name));
 }
 
 Row Upkeep::selection(const TableLayout& table, const Row& row) const {
@@ -164,8 +200,10 @@ std::vector<Upkeep> upkeep_of(const Schema& schema) {
     if (object.type != "trigger") continue;
     const SqlWords words = sql_words(object.sql);
     Upkeep upkeep{.source = lower_case(object.table)};
-    const WordSpan condition = words_behind(words_before(words, "begin"), "when");
-    upkeep.inputs.insert(condition.begin(), condition.end());
+    for (const std::string& word : words_before(words, "on")) {
+      if (word == "insert" || word == "update" || word == "delete") upkeep.event = word;
+    }
+    add_inputs(upkeep, words_behind(words_before(words, "begin"), "when"));
     for (WordSpan rest = words_behind(words, "begin"); !rest.empty(); rest = words_behind(rest, ";"))
       add_statement(schema, upkeep, words_before(rest, ";"), all);
   }

@@ -1,9 +1,8 @@
 // What triggers keep up to date from the rows of a table: counters, other computed columns, and virtual tables. An undo
 // fires no triggers, so it must know which values belong together.
 //
-// This reads the words of the definitions, and parses no expression. A column that a trigger sets from its old value or
-// from a query counts as a sum only in the plain forms `n = n + x`, `n = n - x` and `n = (SELECT count(*) ...)`.
-// All names are in lower case. Thread rule: plain values.
+// This reads the words of the definitions, and parses no expression. All names are in lower case.
+// Thread rule: plain values.
 #pragma once
 
 #include <optional>
@@ -23,19 +22,33 @@ SqlWords sql_words(const std::string& sql);
 std::optional<std::string> external_content(const SchemaObject& search);
 
 struct Upkeep {
-  enum class Kind { kSum, kDerived, kVirtualTable };
+  enum class Kind {
+    kSum,      // `n = n + x` or `n = n - x`
+    kDerived,  // any other value that depends on its former self, or on a query
+    kFormula,  // one that depends only on the source's row, and so is undone like any column unless its inputs are
+               // mixed
+    kVirtualTable,
+  };
 
   Kind kind = Kind::kSum;
   std::string source{};
   std::string target{};
   std::string column{};               // empty: any
+  std::string event{};                // of the trigger: "insert", "update" or "delete"
   std::set<std::string> inputs{};     // has the columns of the source that it depends on
   std::set<std::string> selectors{};  // those that choose the target's row
+  std::set<std::string> reads{};      // has the other tables and columns that it depends on
+  bool finds_row = false;             // it does nothing if the target lacks the row
+  bool is_local = false;              // it writes the row that has fired it
   bool follows_rowid = false;         // a full-text table whose rows have the rowids of the source's
   bool is_conditional = false;        // the trigger may pass over rows
 
   // Whether the target depends on the difference between two versions of a source's row. A missing one is empty.
   bool depends_on(const TableLayout& table, const Row& one, const Row& other) const;
+  // The same for a row that the trigger looks up, and finds as `live`.
+  bool misreads(const TableLayout& table, const Row& wanted, const Row& live) const;
+  // Whether the value is right for any version of its source's row that an undo leaves whole.
+  bool goes_with_row() const { return kind == Kind::kFormula || (kind == Kind::kSum && is_local); }
   bool keeps(const std::string& table, const Column& of) const;
   Row selection(const TableLayout& table, const Row& row) const;
   bool operator==(const Upkeep&) const = default;

@@ -9,7 +9,7 @@ if get_option('planted_bugs')
 endif
 
 if is_variable('web_settings')
-  foreach name : ['history', 'undo', 'schemas']
+  foreach name : ['history', 'undo', 'schemas', 'triggers']
     test('rows-' + name, python, args: files(name + '_test.py'), kwargs: with_extension)
   endforeach
 endif

@@ -183,6 +183,17 @@ class Undo(PastCase):
             self.assertEqual(self.select("INSERT INTO orders(note) VALUES('next') RETURNING id"), [(next_id,)])
             self.commit("DELETE FROM orders WHERE note='next'")
 
+    def test_a_row_that_vacuum_has_renumbered_is_not_taken_as_undone(self):
+        self.begin("CREATE TABLE log(line); INSERT INTO log(rowid, line) VALUES(50, 'right')")
+        mistake = self.commit("INSERT INTO log VALUES('wrong')")
+        self.db.execute("VACUUM")
+        self.assertRegex(self.refused(mistake), "log:51: transaction .* has renumbered")
+        self.commit("ALTER TABLE log ADD note; UPDATE log SET note='kept' WHERE line='right'")
+        mistake = self.commit("ALTER TABLE log DROP note")
+        self.commit("INSERT INTO log VALUES('later')")
+        for said in "put back its definition", "nothing to change":
+            self.assertIn(said, self.ask("undo", mistake, "-apply"))
+
     def test_a_new_row_with_a_freed_id_is_not_changed_and_gets_no_children(self):
         self.begin("CREATE TABLE users(id INTEGER PRIMARY KEY, name, on_); INSERT INTO users VALUES(1, 'old', 0); "
                    "CREATE TABLE notes(of REFERENCES Users(ID) ON DELETE CASCADE); INSERT INTO notes VALUES(1)")
