@@ -9,6 +9,7 @@ from support.cluster import make_primary, start_all
 from support.follower import Follower
 from support.mounted import BLOBS, blobs, content_of, now_text
 from support.node import CREATE, WAL, insert, until
+from support.relay import Relay
 from support.secured import new_secret
 from support.traces import files_below, files_with, objects_with
 
@@ -54,6 +55,9 @@ class EraseCase(BackupCase):
             self.assertRegex(done.stderr, "^$|not erased on|not received|not deleted|under way|after 60000 ms")
             return done.stdout
         return until(attempt)
+
+    def start_erasing(self, node):
+        return node.spawn([node.program, "erase", "-force", GONE], cwd=node.directory)
 
     def refusal(self, node, *words):
         done = node.litefs("erase", *words)
@@ -147,7 +151,7 @@ class Backup(EraseCase):
         for method, folder in ("PUT", "/data/"), ("PUT", "/catalog/"), ("DELETE", "/catalog/"), ("DELETE", "/log/"):
             self.sync(node)
             held = self.relay.hold(method, folder)
-            command = node.spawn([node.program, "erase", "-force", GONE], cwd=node.directory)
+            command = self.start_erasing(node)
             until(lambda: held.hits)
             node.kill()
             self.assertEqual(command.wait(), 1)
@@ -175,7 +179,7 @@ class Backup(EraseCase):
         self.sync(node)
         # The erasure waits for a snapshot's table, so it lists the store when a part of the transaction is there.
         table = self.relay.hold("GET", "/data/")
-        command = node.spawn([node.program, "erase", "-force", GONE], cwd=node.directory)
+        command = self.start_erasing(node)
         until(lambda: table.hits)
         before, first_part = set(self.objects("data")), self.relay.hold("PUT", "/data/", times=1)
         node.sql("large.db", BLOBS, blobs(9, 1 << 20))
@@ -192,6 +196,56 @@ class Backup(EraseCase):
         self.sync(node)
         self.succeeds(node, "backup", "verify", "-full", "-timeout", "10m")
         self.assertEqual((self.in_store(), node.logged("is damaged")), ([], 0))
+
+    def test_a_successor_that_began_to_read_before_the_erasure_keeps_all_other_databases(self):
+        self.use_s3()
+        own_relay = self.enterContext(Relay(self.minio))
+        old, new = self.backed_up_cluster(2)
+        self.fill(old, (1, 2))
+        self.delete(old)
+        for name in NEIGHBOURS:
+            new.reach(old, name)
+        until(lambda: GONE not in new.names())
+        self.sync(old)
+        new.stop()
+        # It comes back as a primary, at an address that the other one does not know.
+        new.environment.update(own_relay.environment())
+        new.configure(http={"addr": "none"}, lease={"candidate": True, "advertise-url": new.url, "replica-wait": 0})
+        probing = own_relay.hold(key="/probe/")
+        new.start(wait=False)
+        until(lambda: probing.hits)
+        reading = own_relay.hold("GET", "/catalog/")
+        probing.release()
+        until(lambda: reading.hits)
+        deleting = self.relay.hold("DELETE")
+        command = self.start_erasing(old)
+        until(lambda: deleting.hits)
+        reading.release()
+        self.sync(new)
+        deleting.release()
+        command.wait()
+        self.assertEqual(self.in_store(), [])
+        self.assert_states_stay()
+        self.succeeds(new, "backup", "verify", "-full", "-timeout", "10m")
+
+    def test_a_restore_goes_on_when_its_objects_are_deleted(self):
+        self.use_s3()
+        node = self.backed_up_node().start()
+        self.fill(node, (1, 2))
+        self.delete(node)
+        self.erase(node)
+        self.fill(node, [3])
+        self.delete(node)
+        name, position, _, content = self.states[-1]
+        own_relay = self.enterContext(Relay(self.minio))
+        held, path = own_relay.hold("GET", "/data/"), self.top / "restored.db"
+        restore = node.spawn([node.program, "restore", "-from", self.url, "-txid", position, name, path],
+                             env=own_relay.environment())
+        until(lambda: held.hits)
+        self.erase(node)
+        held.release()
+        self.assertEqual(restore.wait(), 0)
+        self.assertEqual(dump(path), content)
 
     def test_a_node_that_follows_the_bucket_misses_nothing(self):
         lease = {"type": "bucket", "bucket": {"ttl": "1h", "poll-interval": "100ms"}}

@@ -177,7 +177,7 @@ Result<BackupChain> fetch_chain(PieceFetcher& fetcher, const ChainRequest& reque
     const bool has_base = std::any_of(catalogs.begin(), catalogs.end(),
                                       [&](const ObjectBytes& each) { return each.object == chain.base; });
     const bool has_news = !catalogs.empty() && catalogs.front().object != newest;
-    if (!has_news || (has_base && chain.damage.empty())) return chain;
+    if (!has_news || (has_base && chain.damage.empty() && !request.needs_newest_catalog)) return chain;
     catalogs.resize(std::min(catalogs.size(), kCatalogsTriedMax));
   }
   return Error(ErrorCode::kUnavailable,

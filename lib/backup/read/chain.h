@@ -26,6 +26,9 @@ Result<std::vector<ObjectBytes>> list_catalogs(ObjectStore& store, size_t count_
 struct ChainRequest {
   const BackupChain* before = nullptr;  // saves fetching what it has
   size_t kept_bytes = 0;                // see PieceFetcher::keep_packs()
+  // No catalog may have come while the packs were read. An erasure deletes what only the earlier catalogs need as soon
+  // as it has stored one more pack, so a run that went on from such a catalog and that pack would lack those objects.
+  bool needs_newest_catalog = false;
 };
 Result<BackupChain> fetch_chain(PieceFetcher& fetcher, const ChainRequest& request);
 

@@ -87,7 +87,7 @@ Result<BackupChain> BackupRun::seal_last_run(const Start& start, std::optional<R
   PieceCodec codec(fetcher_.format());
   std::optional<BackupChain> chain;
   for (int tries = 0; tries < kSealTriesMax; ++tries) {
-    chain = TRY(fetch_chain(fetcher_, {.before = chain ? &*chain : start.known}));
+    chain = TRY(fetch_chain(fetcher_, {.before = chain ? &*chain : start.known, .needs_newest_catalog = true}));
     const RunInfo last = chain->catalog.run;
     if (last.epoch > owner.epoch || (last.epoch == owner.epoch && last.node != owner.node)) {
       later = last;
