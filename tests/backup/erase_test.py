@@ -247,6 +247,30 @@ class Backup(EraseCase):
         self.assertEqual(restore.wait(), 0)
         self.assertEqual(dump(path), content)
 
+    def test_a_database_that_is_made_and_deleted_meanwhile_is_not_erased(self):
+        self.use_s3()
+        node = self.backed_up_node().start()
+        for number, (method, folder) in enumerate([("LIST", "/data/"), ("DELETE", "/catalog/")]):
+            self.fill(node, [1], [GONE])
+            self.delete(node)
+            self.sync(node)
+            fence = self.relay.hold("PUT", "/log/", times=1)
+            command = self.start_erasing(node)
+            until(lambda: fence.hits)
+            held = self.relay.hold(method, folder, times=1)
+            fence.release()
+            until(lambda: held.hits)
+            node.sql(GONE, CREATE, insert(number))
+            self.sync(node)
+            position = node.position(GONE)
+            self.delete(node)
+            self.sync(node)
+            held.release()
+            self.assertEqual((command.wait(), node.logged("has been made again")), (1, number + 1))
+            self.assertEqual(self.rows_in(self.restore(GONE, "-txid", position)), [number])
+            self.succeeds(node, "undelete", GONE)
+            node.until_rows([number], GONE)
+
     def test_a_node_that_follows_the_bucket_misses_nothing(self):
         lease = {"type": "bucket", "bucket": {"ttl": "1h", "poll-interval": "100ms"}}
         primary, follower = (self.back_up(self.node(http={"addr": "none"})) for _ in range(2))

@@ -198,9 +198,9 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     erasure->name = wait.name;
     if (setup_.bucket) erasure->pause_ms = Bucket::pack_stays_ms(node->options());
     BackupProgress::Positions deletion;
-    const std::shared_ptr<Database> database = node->store().find(wait.name);
-    erasure->is_known = database && database->position() != Position();
-    if (erasure->is_known) deletion.emplace_back(wait.name, database->position());
+    if (const std::shared_ptr<Database> database = node->store().find(wait.name))
+      erasure->deletion = database->position();
+    if (erasure->deletion != Position()) deletion.emplace_back(wait.name, erasure->deletion);
     Runtime::TimePoint until = deadline_after(wait.timeout_ms);
     TRY(wait_restorable(deletion, wait, until, is_primary));
     // A killed node leaves its unfinished objects there. A writer that still needs one writes it again.

@@ -70,10 +70,11 @@ Status SnapshotWorker::erase(BackupErasure& erasure) {
   const auto pause = [&] {
     parts_.queue.wait_closed(env_.runtime.now() + std::chrono::milliseconds(erasure.pause_ms));
   };
-  const bool is_known = erasure.is_known || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
+  const bool is_known = erasure.deletion != Position() || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
     return catalog.databases.contains(erasure.name);
   });
-  Status done = is_known ? maintenance_.erase(erasure.name, pause) : Error(ErrorCode::kNotFound, "no such database");
+  Status done = is_known ? maintenance_.erase(erasure.name, erasure.deletion, pause)
+                         : Error(ErrorCode::kNotFound, "no such database");
   if (is_known && !done.ok() && done.error().code() == ErrorCode::kNotFound)
     done = Error(ErrorCode::kCorrupt, done.error().message());  // an object is missing
   publish_status();

@@ -25,8 +25,8 @@ struct SnapshotBatch {
 
 struct BackupErasure {
   std::string name;
-  bool is_known = false;  // to the node. A name that the backup lacks too is taken for a mistake
-  int64_t pause_ms = 0;   // between the new catalog and the first deletion
+  Position deletion;     // zero: the node lacks the name. If the backup does too, it is taken for a mistake
+  int64_t pause_ms = 0;  // between the new catalog and the first deletion
   Status outcome = Error(ErrorCode::kUnavailable, "the upload has ended");
   std::atomic<bool> is_done{false};  // set after the outcome
 };

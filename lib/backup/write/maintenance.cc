@@ -91,9 +91,9 @@ Status Maintenance::run() {
   return outcome;
 }
 
-Status Maintenance::erase(const std::string& name, const std::function<void()>& pause) {
-  const Remains remains = TRY(find_remains_of(name));
-  TRY(run_.with_catalog([&](BackupCatalog& catalog) { return erase_history(catalog, name); }));
+Status Maintenance::erase(const std::string& name, const Position& deletion, const std::function<void()>& pause) {
+  const Remains remains = TRY(find_remains_of(name, deletion));
+  TRY(run_.with_catalog([&](BackupCatalog& catalog) { return erase_history(catalog, name, deletion); }));
   has_changed_ = true;
   TRY(compact(remains.partly_used, CompactionKind::kHourly));
   const std::set<ObjectId> needed = run_.with_catalog([&](BackupCatalog& catalog) {
@@ -114,7 +114,7 @@ Status Maintenance::erase(const std::string& name, const std::function<void()>& 
 }
 
 // A catalog forgets whose the unused bytes of an object were, so all of them count.
-Result<Maintenance::Remains> Maintenance::find_remains_of(const std::string& name) {
+Result<Maintenance::Remains> Maintenance::find_remains_of(const std::string& name, const Position& deletion) {
   // After this loop, each of these data objects is in the catalog, or never will be.
   const uint64_t settled = run_.data_objects();
   for (int fences = 0; fences == 0 || run_.first_unnamed() < settled; ++fences) {
@@ -122,7 +122,7 @@ Result<Maintenance::Remains> Maintenance::find_remains_of(const std::string& nam
     TRY(fence_());
   }
   BackupCatalog catalog = run_.with_catalog([](const BackupCatalog& now) { return now; });
-  TRY(erase_history(catalog, name));
+  TRY(erase_history(catalog, name, deletion));
   ObjectSizes used = TRY(count_used_bytes(run_.fetcher(), catalog));
   run_.fetcher().take_faulty();
   catalog.seals.clear();

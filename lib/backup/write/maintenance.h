@@ -27,7 +27,7 @@ class Maintenance {
   Status run();
   // Erases a deleted database (docs/internals/backup.md section 5). After an error or a crash at any step, the other
   // databases are whole, and another call does the rest. `pause` comes before anything is deleted.
-  Status erase(const std::string& name, const std::function<void()>& pause);
+  Status erase(const std::string& name, const Position& deletion, const std::function<void()>& pause);
 
   // The databases whose newest state cannot be restored, until a snapshot of every page is taken.
   std::set<std::string>& unsound() { return unsound_; }
@@ -40,7 +40,7 @@ class Maintenance {
     std::vector<ObjectBytes> partly_used;
     std::vector<ObjectBytes> orphans;
   };
-  Result<Remains> find_remains_of(const std::string& name);
+  Result<Remains> find_remains_of(const std::string& name, const Position& deletion);
   Status compact(CompactionKind kind);
   Status compact(std::vector<ObjectBytes> objects, CompactionKind kind);
   Status verify();

@@ -73,9 +73,11 @@ bool expire_before(BackupCatalog& catalog, const RetentionWindow& window) {
   return has_expired;
 }
 
-Status erase_history(BackupCatalog& catalog, const std::string& name) {
+Status erase_history(BackupCatalog& catalog, const std::string& name, const Position& deletion) {
   const Timeline* const last = catalog.last_timeline(name);
   if (!last) return {};
+  if (deletion != Position() && last->last().epoch >= deletion.epoch && last->last().txid > deletion.txid)
+    return Error(ErrorCode::kExists, "it has been made again meanwhile");
   if (last->size_pages != 0) return Error(ErrorCode::kExists, "'" + name + "' is not deleted in the backup");
   Timeline erased;
   erased.begin = Timeline::Begin::kSnapshot;

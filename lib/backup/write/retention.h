@@ -15,7 +15,7 @@ bool expire_before(BackupCatalog& catalog, const RetentionWindow& window);
 
 // Replaces all timelines of a deleted database by one without content, which says that it has been deleted at all
 // times. So a restore of all databases passes over it, a follower learns of the deletion, and the name expires as
-// usual. kExists: it is not deleted.
-Status erase_history(BackupCatalog& catalog, const std::string& name);
+// usual. kExists: it is not deleted, or has been made again since `deletion`, if that is known.
+Status erase_history(BackupCatalog& catalog, const std::string& name, const Position& deletion);
 
 }  // namespace litefs

@@ -40,8 +40,11 @@ Result<ErasureAnswer> parse_erasure_answer(ByteView bytes) {
 Status check_erasable(Node& node, const Erasure& erasure) {
   if (node.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
   const std::shared_ptr<Database> database = node.store().find(erasure.name);
+  const TxId here = database ? database->position().txid : TxId();
+  if (erasure.deletion != TxId() && here > erasure.deletion)
+    return Error(ErrorCode::kExists, "'" + erasure.name + "' has been made again meanwhile");
   if (database) TRY(database->removal().check_deleted());
-  if ((database ? database->position().txid : TxId()) < erasure.deletion && node.options().filter.takes(erasure.name))
+  if (here < erasure.deletion && node.options().filter.takes(erasure.name))
     return Error(ErrorCode::kExists, "it has not received the deletion yet");
   if (!database && node.environment().files.info(DatabasePaths(node.options().data_dir, erasure.name).database()).ok())
     return Error(ErrorCode::kExists, "'" + erasure.name + "' is there, and is no database of the node");

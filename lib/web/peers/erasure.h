@@ -24,11 +24,11 @@ inline constexpr uint8_t kErasePreface[8] = {0xf1, 'e', 'r', 'a', 's', 'e', '1',
 
 struct Erasure {
   std::string name{};
-  TxId deletion{};  // a node that is not there yet may still receive content
+  TxId deletion{};  // a node before it may still receive content, and one after it has another database
   std::function<bool()> is_cancelled{};
 };
 
-// kExists: it is not deleted here, or this node is behind. Waits a few seconds for a deletion that is on its way.
+// kExists: it is not deleted here, or not by that deletion. Waits a few seconds for a deletion that is on its way.
 Status check_erasable_soon(Node& node, const Erasure& erasure);
 // Answers whether the node has known the name.
 Result<bool> erase_on_node(Node& node, const Erasure& erasure);
