@@ -31,6 +31,7 @@ struct EraseRequest {
 
 struct ErasedNodes {
   std::set<NodeId> done;
+  std::string names;  // of those, for the user
   bool has_known = false;
   std::map<std::string, std::string> failed;  // the reasons, by URL or else by host name
 };
@@ -49,7 +50,8 @@ void erase_on_others(Node& node, const EraseRequest& request, ErasedNodes& nodes
         nodes.failed[label] = answer.ok() ? answer.value().error : answer.error().message();
         continue;
       }
-      nodes.done.insert(answer.value().node);
+      if (nodes.done.insert(answer.value().node).second)
+        nodes.names += ", " + answer.value().hostname + " (" + peer.url + ")";
       nodes.has_known = nodes.has_known || answer.value().has_known;
       wanted.insert(wanted.end(), answer.value().others.begin(), answer.value().others.end());
     }
@@ -68,7 +70,7 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
     return Error(ErrorCode::kInvalid, "nothing brings '" + name + "' back after that; confirm it with -force");
   if (const std::shared_ptr<Database> database = node.store().find(name)) erasure.deletion = database->position().txid;
   BackupControl* const backup = request.is_local ? nullptr : node.environment().backup;
-  ErasedNodes nodes{{node.node_file().node()}, false, {}};
+  ErasedNodes nodes{{node.node_file().node()}, node.options().hostname + " (this one)", false, {}};
   if (backup) {
     const Status erased =
         backup->erase({.name = name, .timeout_ms = kErasureStoreMaxMs, .is_cancelled = erasure.is_cancelled});
@@ -87,10 +89,9 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
   }
   if (!nodes.has_known) return Error(ErrorCode::kNotFound, "nothing is known of '" + name + "'; is that its name?");
   if (request.is_local) return "erased " + name + " from this node only";
-  return "erased " + name + " from " + std::to_string(nodes.done.size()) +
-         (nodes.done.size() == 1 ? " node" : " nodes") + (backup ? " and the backup" : "") +
-         (node.options().lease.is_in_bucket() ? "; a node that only follows the bucket needs 'litefs erase -local'"
-                                              : "");
+  return "erased " + name + " from " + (backup ? "the backup and " : "") + std::to_string(nodes.done.size()) +
+         (nodes.done.size() == 1 ? " node: " : " nodes: ") + nodes.names +
+         ". Any other node needs 'litefs erase -local'";
 }
 
 }  // namespace

@@ -100,7 +100,7 @@ class Backup(EraseCase):
             until(lambda: "deleted" in {path.split("/")[0] for path in self.on_node(node)})
         (self.store / ".new/left").write_bytes(marker_of(GONE))
 
-        self.assertIn("from 2 nodes and the backup", self.erase(primary))
+        self.assertIn("from the backup and 2 nodes", self.erase(primary))
         self.assertEqual([self.in_store(), *map(self.on_node, nodes)], [[], [], []])
         self.assert_states_stay()
         self.succeeds(primary, "backup", "verify", "-full", "-timeout", "10m")
@@ -324,6 +324,23 @@ class Nodes(EraseCase):
         self.assert_same([primary, away, relay, fed], NEIGHBOURS[0])
         follower = Follower(GONE)
         until(lambda: follower.catch_up(relay) and follower.position == relay.position(GONE))
+
+    def test_the_answer_names_the_nodes_and_no_other(self):
+        self.url = None
+        primary, replica, unknown = self.cluster(3)
+        self.fill(primary, [1])
+        unknown.reach(primary, GONE)
+        unknown.stop()
+        primary.stop()
+        primary.configure(lease={"replica-wait": 0}).start()
+        until(lambda: primary.status()["peers"])
+        self.delete(primary)
+        self.assertEqual(self.erase(primary), f"erased {GONE} from 2 nodes: {primary.name} (this one), {replica.name} "
+                         f"({replica.url}). Any other node needs 'litefs erase -local'\n")
+        self.assertTrue(self.on_node(unknown))
+        unknown.start()
+        self.erase(unknown, "-local")
+        self.assertEqual(self.on_node(unknown), [])
 
 
 main()

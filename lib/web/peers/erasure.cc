@@ -28,6 +28,7 @@ Result<ErasureAnswer> parse_erasure_answer(ByteView bytes) {
   answer.node.value = TRY(in.le64());
   answer.has_known = TRY(in.u8()) != 0;
   answer.error = TRY(in.string(kErasureAnswerBytesMax));
+  answer.hostname = TRY(in.string(kErasureAnswerBytesMax));
   for (uint64_t left = TRY(in.varint()); left != 0; --left) {
     LeasePeer& other = answer.others.emplace_back();
     other.node.value = TRY(in.le64());
@@ -154,6 +155,7 @@ Bytes answer_erasure(Node& node, const std::string& line, std::function<bool()> 
   out.le64(node.node_file().node().value);
   out.u8(done.ok() && done.value() ? 1 : 0);
   out.string(done.ok() ? "" : done.error().message());
+  out.string(node.options().hostname);
   out.varint(others.size());
   for (const LeasePeer& other : others) {
     out.le64(other.node.value);

@@ -2,8 +2,8 @@
 //
 //   dialler   kErasePreface, then one line: the cluster's id and the TXID of the deletion, as 16 hex digits each, and
 //             the database's name, without blanks between them
-//   acceptor  u64 its id, u8 whether it has known the name, str its error (empty: it is done), v count, count ×
-//             (u64 id or 0, str host name, str url) of the nodes that it knows. Then it closes
+//   acceptor  u64 its id, u8 whether it has known the name, str its error (empty: it is done), str its host name,
+//             v count, count × (u64 id or 0, str host name, str url) of the nodes that it knows. Then it closes
 //
 // The notation is that of repl/wire.h. Releases up to 0.4.0 close without an answer.
 // Thread rule: any thread that may wait, but no loop's.
@@ -39,6 +39,7 @@ struct ErasureAnswer {
   NodeId node{};
   bool has_known = false;
   std::string error{};
+  std::string hostname{};
   std::vector<LeasePeer> others{};
 };
 Result<ErasureAnswer> ask_to_erase(Node& node, const std::string& url, const Erasure& erasure);
