@@ -172,6 +172,8 @@ Status FeedService::while_closed(const std::string& database, const std::functio
     entry->is_running = true;
   }
   entry->feed->stop(false);
+  // The feed has forgotten whether it owes a review, and a deleted database has no next commit that would bring one.
+  warnings_.review(database, nullptr, rows::Schema());
   Status done = work();
   MutexLock lock(mutex_);
   entry->is_running = false;

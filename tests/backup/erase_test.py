@@ -342,5 +342,16 @@ class Nodes(EraseCase):
         self.erase(unknown, "-local")
         self.assertEqual(self.on_node(unknown), [])
 
+    def test_a_warning_of_the_feed_ends(self):
+        self.url = None
+        node = self.node(changes={"databases": [GONE]}).start()
+        self.fill(node, [1], [GONE])
+        node.sql(GONE, "CREATE TABLE u(x PRIMARY KEY) WITHOUT ROWID", "PRAGMA writable_schema=ON",
+                 "UPDATE sqlite_schema SET sql = replace(sql, '(x', '(x FROM TOMORROW') WHERE name = 'u'")
+        until(lambda: "lacks a table" in node.litefs("status").stdout)
+        self.delete(node)
+        self.erase(node)
+        until(lambda: "PROBLEM" not in node.litefs("status").stdout)
+
 
 main()
