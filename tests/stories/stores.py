@@ -11,6 +11,7 @@ from support.minio import Minio
 from support.node import LITEFS, ROWS
 from support.relay import Relay
 from support.secured import new_secret
+from support.traces import objects_with
 
 NO_LEASE_STORES = ("none", "s3-unconditional")
 
@@ -44,6 +45,13 @@ class Store:
         shutil.rmtree(directory, ignore_errors=True)
         self.restore(*flags, ".", directory, command=("files", "restore"))
         return directory
+
+    def keys_with(self, marker):
+        objects = {}
+        for key in self.keys():
+            with contextlib.suppress(KeyError, FileNotFoundError):
+                objects[key] = self.get(f"{self.prefix}/{key}")
+        return objects_with(marker, objects, self.key)
 
     def delete(self, key):
         self.has_lost_objects = True

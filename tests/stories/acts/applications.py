@@ -10,6 +10,7 @@ import subprocess
 from machine import MOMENT_S, shell, within
 from model import Violation
 from support.node import CREATE, ROWS, WAL, insert
+from support.traces import files_with
 
 from .processes import promote, stop
 from .table import (act, alone, with_chosen_files, with_confirmation, with_databases_apart, with_forwarding, with_lease,
@@ -220,6 +221,28 @@ def use_scratch_database(site):
     if primary.does("delete", name) and site.store and site.lease == "static" and position and site.sync() is primary:
         if site.store.restored_rows("-txid", position, name=name, query="SELECT 1") is None:
             raise Violation("what was confirmed can be restored", f"{name} at {position} cannot")
+
+
+@act(weight=0)
+def erase_tenant(site, node):
+    """A second database is deleted. The node becomes the primary, and erases it."""
+    site.settle()
+    marker = f"a secret of tenant {site.model.new_row()}"
+    site.until("a database is made", lambda: (primary := site.primary()) and primary.query(
+        WAL, CREATE, insert(marker), mode="rwc", name="tenant.db") is not None)
+    site.settle()
+    site.until_primary_does("delete", "tenant.db")
+    site.until("a deletion is replicated", lambda: not any("tenant.db" in each.names() for each in site.nodes))
+
+    def copies():
+        found = [f"{each.name}: {path}" for each in site.nodes for path in files_with(marker.encode(), each.data)]
+        return found + (site.store.keys_with(marker.encode()) if site.store else [])
+    site.until("a deleted database is kept", copies)
+    promote(site, node)
+    site.until_primary_does("erase", "-force", "tenant.db")
+    if left := copies():
+        raise Violation("an erasure leaves nothing", ", ".join(left))
+    site.settle()
 
 
 @act(with_serve, weight=3)
