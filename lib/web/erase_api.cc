@@ -81,7 +81,8 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
   if (TRY(erase_on_node(node, erasure))) nodes.has_known = true;
   if (!request.is_local) erase_on_others(node, request, nodes);
   std::string failures;
-  for (const auto& [label, why] : nodes.failed) failures += (failures.empty() ? "" : ", ") + label + " (" + why + ")";
+  for (const auto& [label, why] : nodes.failed)
+    failures.append(failures.empty() ? "" : ", ").append(label).append(" (").append(why).append(")");
   if (!failures.empty()) {
     return Error(ErrorCode::kUnavailable,
                  "'" + name + "' is not erased on " + printable(failures) +
