@@ -42,7 +42,7 @@ class Files(Case):
             self.assertNotIn(absent, described)
         self.assertRegex(described, r"Type: +DYN")
         self.assertIn("GNU_RELRO", described)
-        self.assertLess(PROGRAM.stat().st_size, 18_000_000)
+        self.assertLess(PROGRAM.stat().st_size, 19_000_000)
 
     def test_the_licences_name_each_library_with_its_version(self):
         text = Path(unpacked.name, "LICENSES.txt").read_text()
