@@ -46,6 +46,11 @@ void FeedBoard::add_recent(FeedTransaction transaction) {
   recent_.push_front(std::move(transaction));
 }
 
+void FeedBoard::forget_recent() {
+  MutexLock lock(mutex_);
+  recent_.clear();
+}
+
 bool FeedBoard::wants_snapshots() {
   MutexLock lock(mutex_);
   return !snapshots_.empty();

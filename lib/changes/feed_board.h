@@ -58,6 +58,7 @@ class FeedBoard {
   // For the feed.
   void show(const View& view);
   void add_recent(FeedTransaction transaction);
+  void forget_recent();
   uint64_t asked() const { return asked_; }
   bool wants_snapshots();
   std::vector<std::weak_ptr<RowSnapshot>> take_snapshots();

@@ -172,6 +172,7 @@ Status FeedService::while_closed(const std::string& database, const std::functio
     entry->is_running = true;
   }
   entry->feed->stop(false);
+  entry->feed->board().forget_recent();
   // The feed has forgotten whether it owes a review, and a deleted database has no next commit that would bring one.
   warnings_.review(database, nullptr, rows::Schema());
   Status done = work();

@@ -92,7 +92,8 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
   if (request.is_local) return "erased " + name + " from this node only";
   return "erased " + name + " from " + (backup ? "the backup and " : "") + std::to_string(nodes.done.size()) +
          (nodes.done.size() == 1 ? " node: " : " nodes: ") + nodes.names +
-         ". Any other node needs 'litefs erase -local'";
+         ". Any other node needs 'litefs erase -local'" +
+         (backup ? ". A store with versions, soft deletion or snapshots has it until those expire" : "");
 }
 
 }  // namespace

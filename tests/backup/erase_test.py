@@ -352,6 +352,7 @@ class Nodes(EraseCase):
         self.delete(node)
         self.erase(node)
         until(lambda: "PROBLEM" not in node.litefs("status").stdout)
+        self.assertNotIn('"table"', node.request(f"/changes?name={GONE}").text)
 
 
 main()
