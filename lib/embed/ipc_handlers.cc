@@ -86,7 +86,7 @@ class FileCall {
   Result<Bytes> run(const ipc::IndexMapped&) { return done(gate_.index_mapped()); }
   Result<Bytes> run(const ipc::IndexUnmapped&) { return done(gate_.index_unmapped()); }
   Result<Bytes> run(const ipc::BeforeIndexUnlink&) { return done(gate_.before_index_unlink()); }
-  Result<Bytes> run(const ipc::BeforeCheckpoint&) { return done(TRY(gate_.database())->wal().drain_for_checkpoint()); }
+  Result<Bytes> run(const ipc::BeforeCheckpoint&) { return done(TRY(gate_.database())->gate().before_client_checkpoint()); }
   Result<Bytes> run(const ipc::ResizeDatabase& message) {
     return done(alone([&] { return resize(FileKind::kDatabase, message.size_bytes); }));
   }

@@ -249,6 +249,19 @@ class BypassTest(Case):
         self.bypass(self.SMALL)
         self.assert_replica_has_all()
 
+    def test_before_a_rollback(self):
+        self.begin("DELETE")
+        self.bypass(self.SMALL)
+        for statement in ("BEGIN", "INSERT INTO t VALUES(0)", "ROLLBACK"):
+            self.primary.sql(statement)
+        self.assert_replica_has_all()
+
+    def test_between_the_applications_truncations_of_the_wal(self):
+        self.begin().sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        self.bypass(self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)")
+        self.primary.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        self.assert_replica_has_all()
+
     def test_beside_an_open_wal(self):
         self.begin()
         for script in (self.SMALL + "PRAGMA wal_checkpoint", self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)",
@@ -280,6 +293,24 @@ class BypassTest(Case):
         self.primary.stop()
         self.primary = self.start_primary()
         self.assert_replica_has_all()
+
+    def test_damage_is_no_commit(self):
+        self.begin().sql("INSERT INTO u VALUES(1)")
+        self.primary.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        with open(self.first.mount / "app.db", "r+b") as file:
+            os.pwrite(file.fileno(), bytes(4096), 2 * 4096)
+        self.primary.sql("INSERT INTO t VALUES(1)")
+        self.replica.open().sql(f"SELECT litefs_wait({self.primary.value('SELECT litefs_txid()')}, 4000000)")
+        self.assertEqual(self.replica.sql(self.ROWS), [[1, 1, 1]])
+
+    def test_an_emptied_file_is_no_commit(self):
+        self.begin().sql("INSERT INTO u VALUES(1)")
+        position = self.primary.value("SELECT litefs_position()")
+        self.replica.open().sql(f"SELECT litefs_wait('{position}', 4000000)")
+        self.primary.do("close", "c")
+        os.truncate(self.first.mount / "app.db", 0)
+        self.primary.stop()
+        self.assertEqual(self.replica.value("SELECT litefs_position()"), position)
 
 
 class LoadTest(Case):

@@ -132,7 +132,14 @@ Status CaptureGate::before_database_write(uint64_t offset_bytes, ByteView data) 
   if (PLANTED("no-drains")) return {};
   TRY(foreign_.note_unless_checkpoint());
   TRY(wal_.drain_locked(true));
-  wal_.note_checkpoint();
+  foreign_.note_vfs_checkpoint();
+  return {};
+}
+
+Status CaptureGate::before_client_checkpoint() {
+  TRY(wal_.drain(true));
+  CaptureLock lock(state_.mutex);
+  if (state_.life.is(Life::kPrimary) && files_.in_wal_mode()) foreign_.note_vfs_checkpoint();
   return {};
 }
 
@@ -194,7 +201,7 @@ void CaptureGate::before_wal_emptied() {
   if (!state_.life.is(Life::kPrimary) || state_.current().size_pages == 0) return;
   const Result<std::optional<WalTail::Index>> index = files_.tail.index();
   if (!index.ok() || !index.value() || index.value()->header.max_frame != 0) return;
-  if (foreign_.may_hide_past_wal() || foreign_.lacks_checkpoint()) {
+  if (foreign_.may_hide_past_wal() || foreign_.was_bypassed()) {
     foreign_.note();
     return;
   }
@@ -233,7 +240,7 @@ void CaptureGate::wal_unlinked() {
     const Result<FileInfo> followed = files_.tail.wal()->info();
     if (followed.ok() && followed.value().links > 0) return;
   }
-  const bool past_wal = foreign_.was_written_past_wal() || foreign_.lacks_checkpoint();
+  const bool past_wal = foreign_.was_written_past_wal() || foreign_.was_bypassed();
   files_.tail.forget();
   files_.tail.set_anchor(WalAnchor());
   state_.move_anchor(WalAnchor());

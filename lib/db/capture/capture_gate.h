@@ -59,6 +59,8 @@ class CaptureGate {
 
   // Before an application's write or truncation of the database file itself. kReadOnly: no journal protects it.
   Status before_database_write(uint64_t offset_bytes, ByteView data);
+  // The same for all writes of a checkpoint in another process.
+  Status before_client_checkpoint();
   Status before_database_resize(uint64_t size_bytes);
   Status before_database_sync();
 

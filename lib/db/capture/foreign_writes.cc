@@ -18,6 +18,8 @@
 
 #include "env/directory_tree.h"
 #include "sqlite/empty_wal_index.h"
+#include "sqlite/tree_check.h"
+#include "sqlite/whole_database.h"
 
 namespace litefs {
 namespace {
@@ -250,9 +252,7 @@ Status ForeignWrites::capture_unsettled() {
     if (state_.life.is_replica() || !env_.sharing.finds_writes_past_wal || TRY(files_.journal_is_hot_now())) return {};
     if (were_found_ && state_.status.info().damage.empty()) {
       note();
-      ControlState state = state_.control();
-      state.clean_mtime_ns = 0;  // whatever the file's time says
-      state_.store(state);
+      forget_file_time();
     }
   }
   return capture_unless_busy();
@@ -277,11 +277,58 @@ bool ForeignWrites::written_unjournaled() {
     return journal_.were_writes_unseen() && made.ok() && made.value().size_bytes != 0 &&
            is_known_absent(env_.files, paths_.copying());
   }
-  if (!env_.sharing.finds_writes_past_wal && !env_.sharing.may_be_bypassed && !files_.in_rollback_mode()) return false;
-  if (state.clean_mtime_ns == 0) return is_noted || lacks_checkpoint();
+  if (env_.sharing.may_be_bypassed && !(journal_.were_writes_unseen() && files_.in_rollback_mode())) {
+    if (holds_file() && (is_noted || was_bypassed()) && is_sound()) return true;
+    noted_ns_ = 0;
+    return false;
+  }
+  if (!env_.sharing.finds_writes_past_wal && !files_.in_rollback_mode()) return false;
+  if (state.clean_mtime_ns == 0) return is_noted;
   if (!files_.at_rest_as_noted()) return true;
   noted_ns_ = 0;
   journal_.forget_unseen_writes();
+  return false;
+}
+
+bool ForeignWrites::was_bypassed() {
+  if (!env_.sharing.may_be_bypassed) return false;
+  return wal_.has_commits_since_checkpoint() || (state_.control().clean_mtime_ns != 0 && !files_.at_rest_as_noted());
+}
+
+void ForeignWrites::note_vfs_checkpoint() {
+  if (!env_.sharing.may_be_bypassed) return;
+  wal_.note_checkpoint();
+  if (state_.control().clean_mtime_ns != 0 && holds_file() && files_.at_rest_as_noted()) forget_file_time();
+}
+
+void ForeignWrites::forget_file_time() {
+  ControlState state = state_.control();
+  state.clean_mtime_ns = 0;
+  state_.store(state);
+}
+
+// A file that was removed or replaced under its connections is no commit.
+bool ForeignWrites::holds_file() {
+  if (!files_.file) return files_.open().ok();
+  const Result<FileInfo> held = files_.file->info(), there = env_.files.info(paths_.database());
+  return held.ok() && there.ok() && held.value().is_same_file(there.value());
+}
+
+// Whether SQLite can have left the file so. One that is emptied, half copied or damaged must not reach the replicas.
+bool ForeignWrites::is_sound() {
+  const Result<FileInfo> file = files_.file->info();
+  if (!file.ok()) return false;
+  if (unsound_ && unsound_->mtime_ns == file.value().mtime_ns && unsound_->size_bytes == file.value().size_bytes)
+    return false;
+  const Result<std::optional<DatabaseHeader>> header = header_if_whole(*files_.file);
+  if (header.ok() && header.value()) {
+    const auto read = [this](Pgno pgno, MutableByteView page)
+                          NO_THREAD_SAFETY_ANALYSIS { return files_.read_file_page(pgno, page); };
+    const Result<TreeState> trees =
+        check_trees(header.value()->page_size, header.value()->effective_size(file.value().size_bytes), read);
+    if (trees.ok() && trees.value() != TreeState::kDamaged) return true;
+  }
+  unsound_ = file.value();
   return false;
 }
 
@@ -298,12 +345,10 @@ Status ForeignWrites::capture_before_wal_restarts() {
   if (!state_.life.is(Life::kPrimary) || recorder_.has_prepared()) return {};
   TRY(state_.usable());
   TRY(wal_.drain_locked(true));
-  if (!lacks_checkpoint() && (state_.control().clean_mtime_ns == 0 || files_.at_rest_as_noted())) return {};
+  if (!holds_file() || !was_bypassed() || !is_sound()) return {};
   TRY(compare_past_wal());
   wal_.note_checkpoint();
-  ControlState state = state_.control();
-  state.clean_mtime_ns = 0;
-  state_.store(state);
+  forget_file_time();
   return {};
 }
 

@@ -75,10 +75,10 @@ class ForeignWrites {
   Result<bool> compare_past_wal() REQUIRES(capture_mutex);
   // Whether the file was written since the last capture while no journal told of it, and no WAL that lies beside it.
   bool written_unjournaled() REQUIRES(capture_mutex);
-  // For a WAL that has ended: whether a program without the VFS has checkpointed it, and so may have added commits.
-  bool lacks_checkpoint() REQUIRES(capture_mutex) {
-    return env_.sharing.may_be_bypassed && wal_.has_commits_since_checkpoint();
-  }
+  // For a WAL that has ended: whether a program without the VFS may have added commits, and checkpointed them.
+  bool was_bypassed() REQUIRES(capture_mutex);
+  // A checkpoint of the VFS is about to write the file, and all frames are captured.
+  void note_vfs_checkpoint() REQUIRES(capture_mutex);
 
   // Whether nothing is left to be captured, as far as is known.
   bool is_idle() REQUIRES(capture_mutex) { return noted_ns_ == 0 && !past_wal_hidden_; }
@@ -97,6 +97,9 @@ class ForeignWrites {
   Result<bool> capture_unjournaled_locked() REQUIRES(capture_mutex);
   Result<PastWal> written_past_wal() REQUIRES(capture_mutex);
   Result<bool> capture_past_wal();
+  void forget_file_time() REQUIRES(capture_mutex);
+  bool holds_file() REQUIRES(capture_mutex);
+  bool is_sound() REQUIRES(capture_mutex);
   void say_past_wal();
   Result<Pgno> size_for_readers(const FileInfo& file) REQUIRES(capture_mutex);
 
@@ -112,6 +115,7 @@ class ForeignWrites {
   std::atomic<bool> were_found_{false};                     // since the node's start
   bool past_wal_hidden_ GUARDED_BY(capture_mutex) = false;  // some may lie under frames of the WAL
   std::optional<FileTrace> trace_ GUARDED_BY(capture_mutex);
+  std::optional<FileInfo> unsound_ GUARDED_BY(capture_mutex);  // the file, when is_sound() has last failed
   std::optional<OutsideChange> outside_change_ GUARDED_BY(capture_mutex);
 };
 

@@ -123,7 +123,8 @@ Status JournalCapture::capture() {
 // has bypassed the VFS, or is of two writers at once, which SQLite 3.40 does not always prevent in EXCLUSIVE mode.
 bool JournalCapture::missed_transaction(const DatabaseHeader& header) {
   const uint32_t captured = state_.control().change_counter;
-  return captured != 0 && header.change_counter - captured > 1;
+  const bool has_raised = were_writes_unseen_ || write_set_.seen().has(1);  // a rollback has not
+  return captured != 0 && header.change_counter - captured > (has_raised ? 1 : 0);
 }
 
 Result<std::unique_ptr<FileChanges>> JournalCapture::changes() {

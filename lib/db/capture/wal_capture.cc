@@ -32,13 +32,6 @@ Status WalCapture::drain(bool urgent) {
   return drain_to_device();
 }
 
-Status WalCapture::drain_for_checkpoint() {
-  TRY(drain(true));
-  CaptureLock lock(state_.mutex);
-  note_checkpoint();
-  return {};
-}
-
 // The checkpoint that is under way makes the WAL overwritable: what SQLite made durable there must be so here. On a
 // replica nothing is captured, and the log is to be ahead of the file.
 Status WalCapture::drain_to_device() {

@@ -55,7 +55,6 @@ class WalCapture {
   // is synced too when the application syncs, also on a replica. Not urgent: the caller is a reader, who in chain mode
   // waits up to ChainTrust::kHeldMaxNs for a commit that does not count yet.
   Status drain(bool urgent);
-  Status drain_for_checkpoint();
   // As drain(true).
   Status drain_to_device() REQUIRES(capture_mutex);
   // As drain(), for the poller: answers whether anything was new, or will be in a moment; never waits for a torn
