@@ -206,7 +206,7 @@ std::optional<FeedStatus> FeedService::trouble() {
 }
 
 void FeedService::note_webhook(const std::string& database, bool is_failing) {
-  if (find(database)) warnings_.note_webhook(database, is_failing);
+  if (find(database)) warnings_.note_webhook(database, is_failing, node_->is_primary());
 }
 
 std::vector<FeedTransaction> FeedService::recent(const std::string& database) {

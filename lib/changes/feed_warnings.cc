@@ -1,6 +1,7 @@
 #include "changes/feed_warnings.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace litefs::changes {
 namespace {
@@ -61,19 +62,21 @@ void FeedWarnings::review_request(const FeedRequest& request, const rows::Schema
   }
 }
 
-void FeedWarnings::note_webhook(const std::string& database, bool is_failing) {
+void FeedWarnings::note_webhook(const std::string& database, bool is_failing, bool is_primary) {
   MutexLock lock(mutex_);
+  if (std::exchange(was_primary_, is_primary) != is_primary) webhook_failed_at_.clear();
   webhook_failed_at_.erase(database);
   if (is_failing) webhook_failed_at_[database] = env_->runtime.now();
 }
 
-std::vector<FeedWarning> FeedWarnings::current() {
+std::vector<FeedWarning> FeedWarnings::current(bool is_primary) {
   std::vector<FeedWarning> found;
   MutexLock lock(mutex_);
   if (const auto first = unreadable_.begin(); first != unreadable_.end()) {
     found.push_back({"changes-table", "the feed of " + first->first + " lacks a table: " + first->second,
                      "give the node a newer SQLite, or add the table to changes.exclude-tables and restart"});
   }
+  if (is_primary != was_primary_) webhook_failed_at_.clear();
   std::erase_if(webhook_failed_at_,
                 [this](const auto& entry) { return entry.second + kWebhookReportAgeMax < env_->runtime.now(); });
   if (const auto first = webhook_failed_at_.begin(); first != webhook_failed_at_.end()) {

@@ -23,8 +23,9 @@ class FeedWarnings {
   void review(const std::string& database, const rows::Schema* former, const rows::Schema& schema);
   // For the names or patterns that a client has asked for.
   void review_request(const FeedRequest& request, const rows::Schema& schema);
-  void note_webhook(const std::string& database, bool is_failing);
-  std::vector<FeedWarning> current();
+  // A sender may move with the primary's role, so its report holds only while `is_primary` stays the same.
+  void note_webhook(const std::string& database, bool is_failing, bool is_primary);
+  std::vector<FeedWarning> current(bool is_primary);
 
  private:
   void warn_once(const char* message, const std::string& database, const std::string& table, bool applies = true);
@@ -36,6 +37,7 @@ class FeedWarnings {
   // These two are by database.
   std::map<std::string, std::string> unreadable_ GUARDED_BY(mutex_);
   std::map<std::string, Runtime::TimePoint> webhook_failed_at_ GUARDED_BY(mutex_);
+  bool was_primary_ GUARDED_BY(mutex_) = false;  // at those reports
 };
 
 }  // namespace litefs::changes

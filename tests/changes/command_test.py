@@ -14,7 +14,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from support.case import ServeCase, main
-from support.cluster import make_primary, start_all
+from support.cluster import make_primary, start_all, write
 from support.node import CREATE, LIMIT_S, LITEFS, TOP, WAL, insert, until
 from support.secured import Authority, new_secret
 
@@ -272,6 +272,15 @@ class Command(ServeCase):
         self.assertEqual(told["position"][:16], lost["position"][:16])
         [envelope] = self.read("-since", fork, "-table", "t", "-format", "debezium")
         self.assertEqual(envelope["source"]["failover"], int(lost["position"][:16], 16))
+
+    def test_a_report_of_a_failing_webhook_ends_with_the_role(self):
+        nodes = start_all([node.configure(changes=FEED) for node in self.cluster(3, "raft", start=False)])
+        self.primary = write(nodes, "app.db", "CREATE TABLE IF NOT EXISTS t(x)")
+        until(lambda: self.primary.json("/changes")["feeds"])
+        until(lambda: self.primary.request("/databases/app.db/changes?failing=true", "POST").status == 200
+              and "webhook" in self.problems())
+        make_primary(next(node for node in nodes if node is not self.primary))
+        until(lambda: "webhook" not in self.problems())
 
     def test_replicate_has_a_flag_for_the_feed(self):
         database = self.plain_file(WAL, CREATE, insert(1)).rename(self.top / "app.db")

@@ -7,6 +7,7 @@ import struct
 import subprocess
 
 from past_case import ROUNDS, PastCase, numbers
+from support.backed_up import sync
 from support.case import main
 
 TABLES = ["(k INTEGER PRIMARY KEY AUTOINCREMENT, a, b UNIQUE)", "(k TEXT PRIMARY KEY, a, b)", "(k, a, b)",
@@ -14,6 +15,16 @@ TABLES = ["(k INTEGER PRIMARY KEY AUTOINCREMENT, a, b UNIQUE)", "(k TEXT PRIMARY
 
 
 class History(PastCase):
+    def test_a_replica_lists_the_commits_that_it_shows(self):
+        primary, replica = self.backed_up_cluster(2, interval="3s")
+        primary.sql("app.db", "PRAGMA journal_mode=WAL", "CREATE TABLE t(x)")
+        sync(primary)
+        primary.sql("app.db", "INSERT INTO t VALUES(1)")
+        position = primary.output("position", "app.db")
+        replica.output("wait", "app.db", position, "-timeout", "10m")
+        listed = replica.litefs("history", "app.db", "-json")
+        self.assertTrue(position in listed.stdout or "lacks the last commits" in listed.stderr, listed)
+
     def test_transactions_are_listed_by_table_row_txid_and_time(self):
         first = self.begin("CREATE TABLE orders(id INTEGER PRIMARY KEY, paid); "
                            "CREATE TABLE items(of REFERENCES orders ON DELETE CASCADE)")

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "backup/read/chain.h"
 #include "base/text_table.h"
 #include "db/state/paths.h"
 #include "history/mistake_reader.h"
@@ -46,6 +47,28 @@ Status upload_last_commits(const PastRequest& request, OperationContext& context
   return {};
 }
 
+// A replica cannot hasten the upload, so it waits until the backup has the commits that it shows.
+Status await_last_commits(const PastRequest& request, OperationContext& context, BackupSession& session) {
+  constexpr std::chrono::milliseconds kLookEvery{250};
+  const Result<std::string> primary = primary_url_of(context.node);
+  if (!primary.ok() || primary.value().empty() || request.until.txid || request.until.time_ms) return {};
+  const Result<std::map<std::string, Position>> live = live_positions(context.node, request.name);
+  if (!live.ok() || live.value().empty()) return {};
+  const auto deadline = std::chrono::steady_clock::now() + request.store_wait;
+  for (;;) {
+    const std::shared_ptr<const BackupChain> chain = session.reader().chain();
+    const auto found = chain->catalog.databases.find(request.name);
+    if (found != chain->catalog.databases.end() && !found->second.timelines.empty() &&
+        found->second.timelines.back().last().txid >= live.value().begin()->second.txid)
+      return {};
+    if (std::chrono::steady_clock::now() >= deadline) break;
+    TRY(context.wait(kLookEvery));
+    TRY(session.refresh());
+  }
+  context.warn("the backup lacks the last commits; on the primary, this command uploads them first");
+  return {};
+}
+
 Status with_open_past(FileSystem& files, const PastRequest& request, OperationContext& context,
                       const std::function<Status(OpenPast&)>& work) {
   TRY(check_database_name(request.name));
@@ -53,6 +76,7 @@ Status with_open_past(FileSystem& files, const PastRequest& request, OperationCo
   TemporaryDirectory scratch;
   const std::string directory = TRY(scratch.make("history"));
   const std::unique_ptr<BackupSession> session = TRY(BackupSession::open(files, request.backup, directory, context));
+  if (request.asks_node) TRY(await_last_commits(request, context, *session));
   std::set<std::string> warnings;
   const auto warn = [&](const std::string& what) { warnings.insert(what); };
   OpenPast past{

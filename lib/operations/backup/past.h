@@ -22,7 +22,7 @@ struct PastRequest {
   std::vector<rows::TxRange> mistakes{};  // for an undo, in place of since and until; in order, and apart
   std::string name{};
   BackupOptions backup{};
-  bool asks_node = true;  // if it is the primary, it uploads its last commits first
+  bool asks_node = true;  // if it is the primary, it uploads its last commits first; a replica waits for that
   std::chrono::milliseconds store_wait = kBackupSyncTimeDefault;
 };
 

@@ -17,7 +17,7 @@ exists, it writes nothing.
 
 Without hosts the files are for one node, which keeps its data beside them. With 2 to 9 hosts, each host gets a
 directory, whose files you copy to /etc on that machine. These nodes keep their data in /var/lib/litefs, and elect
-their primary. Two hosts need -backup, as they elect by the bucket, and each write waits for it.)",
+their primary. Two hosts need -backup, as they elect by the bucket, and a lone one waits for it.)",
       .terms = {{"HOST", "a machine's name or address, with :PORT if that is not 20202, and perhaps @REGION"},
                 {"-dir DIR", "write there, in place of the working directory"},
                 {"-name NAME", "for a further application on these machines: litefs-NAME.yml, and ports of its own"},
