@@ -123,4 +123,10 @@ Result<std::shared_ptr<PastDatabase>> open_past_state(BackupReader& reader, cons
   }
 }
 
+Status leave_wal_mode(const std::string& path) {
+  const auto connection = TRY(SqliteConnection::open(path, SqliteConnection::Mode::kReadWrite));
+  TRY(connection->load_schema());
+  return connection->exec("PRAGMA synchronous = OFF; PRAGMA journal_mode = DELETE");
+}
+
 }  // namespace litefs

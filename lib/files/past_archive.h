@@ -34,4 +34,7 @@ class PastArchive {
 Result<std::shared_ptr<PastDatabase>> open_past_state(BackupReader& reader, const std::string& name,
                                                       const RestorePoint& point, const RestoreProgress& progress);
 
+// Puts a closed SQLite file into rollback mode, with the commits of its WAL, as a state from the backup is.
+Status leave_wal_mode(const std::string& path);
+
 }  // namespace litefs

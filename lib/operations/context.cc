@@ -35,6 +35,11 @@ Result<std::shared_ptr<PastDatabase>> OperationContext::open_state(BackupReader&
   return reader.open(name, point, progress);
 }
 
+Result<OperationContext::OpenDormant> OperationContext::open_dormant(const std::shared_ptr<PastDatabase>&,
+                                                                     const std::string&) {
+  return OpenDormant();
+}
+
 Result<uint64_t> OperationContext::unpack_files(const std::string&, const std::set<std::string>&, bool) {
   return needs_program("an application's files", "restore -all");
 }

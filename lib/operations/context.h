@@ -30,6 +30,13 @@ struct Transferred {
 // The answer of a command with -json, and of a route. `line` says what has been done.
 std::string done_json(const std::string& line, const std::vector<Transferred>& databases);
 
+// Asks for a database that the archive has as a file (files/dormant_databases.h).
+struct DormantRequest {
+  std::string name;
+  int64_t written_from_ms = INT64_MIN;  // an older file is left over from a database that has been deleted
+  std::optional<Permissions> permissions{};
+};
+
 class OperationContext {
  public:
   // Something that lasts until the last copy is gone. Null: there is nothing to end.
@@ -71,6 +78,12 @@ class OperationContext {
   // As BackupReader::open(). Any thread.
   virtual Result<std::shared_ptr<PastDatabase>> open_state(BackupReader& reader, const std::string& name,
                                                            const RestorePoint& point, const RestoreProgress& progress);
+  // Answers a state with the TXID 0, or null if the archive has no such SQLite file. One thread at a time.
+  using OpenDormant =
+      std::function<Result<std::shared_ptr<PastDatabase>>(const DormantRequest&, const RestoreProgress&)>;
+  // For that state of the archive. Empty: this process reads no archives. Any thread.
+  virtual Result<OpenDormant> open_dormant(const std::shared_ptr<PastDatabase>& archive,
+                                           const std::string& scratch_dir);
   // Writes the files of the archive in `directory` beside the `databases` there, and answers their number.
   virtual Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                         bool replaces);

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import sqlite3
@@ -174,6 +175,85 @@ class Restores(FilesCase):
         node.start()
         until(lambda: "of a later release" in node.request("/readyz").text)
         node.kill()
+
+
+class DormantDatabases(FilesCase):
+    """Nothing has opened the tenants' files since the nodes' start, so the archive has them."""
+
+    NAMES = ("tenants/wal.db", "tenants/plain.db", "gone/removed.db")
+
+    def begin(self, below=""):
+        """Returns the primary, and a moment before each tenant's first write. `below` is serve.dir in files.dir."""
+        self.both = [self.back_up(node) for node in self.nodes(start=False)]
+        for node in self.both:
+            node.databases = node.files / below
+            node.databases.mkdir(exist_ok=True)
+            node.configure(serve={"dir": str(node.databases)})
+        primary = self.started(self.both)[0]
+        for name in self.NAMES:
+            (primary.databases / name).parent.mkdir(exist_ok=True)
+            mode = "PRAGMA journal_mode=DELETE" if "plain" in name else WAL
+            shutil.copy(self.plain_file(mode, CREATE, insert(1), insert(2)), primary.databases / name)
+        sync(primary)
+        self.assertEqual(primary.names(), [ARCHIVE])
+        moment = now()
+        for name in (*self.NAMES, "tenants/new.db"):
+            command("sqlite3", "-cmd", ".timeout 300000", primary.databases / name, CREATE, "DELETE FROM t WHERE x = 2")
+            until(lambda name=name: name in primary.names())
+        sync(primary)
+        self.succeeds(primary, "delete", "gone/removed.db")
+        sync(primary)
+        return primary, moment
+
+    def until_rows(self, names, rows):
+        for node in self.both:
+            for name in names:
+                node.reach(self.both[0], name)
+                self.assertEqual(self.rows_in(node.databases / name), rows)
+
+    def test_all_go_back_in_the_cluster_and_forward_again(self):
+        primary, moment = self.begin()
+        shutil.rmtree(primary.databases / "gone")
+        said = primary.output("restore", "-time", moment, "-all", "-into-cluster")
+        self.assertEqual(re.findall("left out (.*):", said), ["tenants/new.db"])
+        self.until_rows(self.NAMES, [1, 2])
+        for line in said.split("to undo this:\n")[1].splitlines():
+            self.succeeds(primary, *line.split()[1:])
+        self.until_rows(self.NAMES[:2], [1])
+
+    def test_all_go_back_if_the_databases_lie_below_the_files(self):
+        primary, moment = self.begin("databases")
+        self.succeeds(primary, "restore", "-time", moment, "-all", "-into-cluster")
+        self.until_rows(self.NAMES, [1, 2])
+
+    def test_one_is_restored_by_its_name_and_undo_says_how(self):
+        primary, moment = self.begin()
+        for name in self.NAMES:
+            self.assertEqual(self.rows_in(self.restore(name, "-time", moment)), [1, 2])
+        self.assertIn("did not exist", self.try_restore("tenants/new.db", "-time", moment)[0].stderr)
+        self.assertEqual(self.try_restore("gone/removed.db")[0].returncode, 1)
+        self.assertNotIn("left out tenants/wal", primary.output("restore", "-time", moment, "-all", self.top / "all"))
+        self.assertEqual((self.top / "all/tenants/wal.db").read_bytes()[18], 2)  # still in WAL mode
+        advice = primary.litefs("undo", "tenants/wal.db", "1").stderr
+        self.succeeds(primary, *advice.split(": litefs ")[1].split())
+        self.until_rows(["tenants/wal.db"], [1, 2])
+        self.until_rows(["tenants/plain.db"], [1])
+
+    def test_an_erased_one_does_not_come_back(self):
+        primary, moment = self.begin()
+        until(lambda: primary.litefs("erase", "-force", "gone/removed.db").returncode == 0)
+        self.assertEqual(self.try_restore("gone/removed.db", "-time", moment)[0].returncode, 1)
+
+    def test_one_has_the_commits_of_its_stored_wal(self):
+        node = self.with_files(self.backed_up_node(), shares=True).start()
+        crashed = self.plain_file(WAL, CREATE, insert(1))
+        command("sqlite3", crashed, ".dbconfig no_ckpt_on_close on", insert(2))
+        # A read-only file is not taken for a database, although it has a WAL.
+        for suffix in "", "-wal":
+            command("install", "-m", "444", f"{crashed}{suffix}", node.files / f"a.db{suffix}")
+        sync(node)
+        self.assertEqual(node.names(), [ARCHIVE])
+        self.assertEqual(self.rows_in(self.restore("a.db")), [1, 2])
 
 
 ABC = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"

@@ -6,6 +6,8 @@
 #include <numeric>
 #include <system_error>
 
+#include "backup/read/chain.h"
+#include "base/file_choice.h"
 #include "env/quiet_signals.h"
 #include "operations/client/temporary_directory.h"
 
@@ -94,6 +96,7 @@ class BackupJobs {
 Result<std::unique_ptr<BackupSession>> BackupSession::open(FileSystem& files, const BackupOptions& options,
                                                            const std::string& scratch_dir, OperationContext& context) {
   std::unique_ptr<BackupSession> session(new BackupSession(context));
+  session->scratch_dir_ = scratch_dir;
   session->environment_ = std::make_unique<BackupEnvironment>(BackupEnvironment{
       files, *session->clock_, *session->random_, system_runtime(), Log(null_log_sink()), scratch_dir});
   session->reader_ = TRY(BackupReader::create(*session->environment_, options, {}));
@@ -155,6 +158,37 @@ Status BackupSession::run_each(const std::string& what, const std::vector<uint64
     for (std::future<Status>& helper : helpers) TRY(helper.get());
     return {};
   });
+}
+
+Result<std::shared_ptr<PastDatabase>> BackupSession::open_state(const std::string& name, const RestorePoint& point,
+                                                                const RestoreProgress& progress) {
+  Result<std::shared_ptr<PastDatabase>> state = context_.open_state(*reader_, name, point, progress);
+  if (state.ok() || state.error().code() != ErrorCode::kNotFound || point.txid || name == kArchiveName) return state;
+  Result<std::shared_ptr<PastDatabase>> dormant = open_dormant(name, point, progress);
+  return dormant.ok() && !dormant.value() ? state : dormant;
+}
+
+Result<std::shared_ptr<PastDatabase>> BackupSession::open_dormant(const std::string& name, const RestorePoint& point,
+                                                                  const RestoreProgress& progress) {
+  const int64_t time_ms = point.time_ms.value_or(INT64_MAX);
+  const std::shared_ptr<const BackupChain> chain = reader_->chain();
+  DormantRequest request{name};
+  if (const auto known = chain->catalog.databases.find(name); known != chain->catalog.databases.end()) {
+    request.permissions = known->second.permissions;
+    for (const Timeline& timeline : known->second.timelines) {
+      if (timeline.is_erased()) return std::shared_ptr<PastDatabase>();
+      if (timeline.first && timeline.first->time_ms <= time_ms) request.written_from_ms = timeline.last_ms;
+    }
+  }
+  MutexLock lock(dormant_mutex_);
+  if (!dormant_.contains(time_ms)) {
+    const Result<std::shared_ptr<PastDatabase>> archive = context_.open_state(*reader_, kArchiveName, point, progress);
+    if (!archive.ok() && archive.error().code() != ErrorCode::kNotFound) return archive.error();
+    OperationContext::OpenDormant opened;
+    if (archive.ok()) opened = TRY(context_.open_dormant(archive.value(), scratch_dir_));
+    dormant_[time_ms] = opened;
+  }
+  return dormant_[time_ms] ? dormant_[time_ms](request, progress) : std::shared_ptr<PastDatabase>();
 }
 
 Status BackupSession::restore_state(PastDatabase& state, File* file, const RestoreProgress& progress) {

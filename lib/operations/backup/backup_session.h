@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -37,23 +38,28 @@ class BackupSession {
   using Job = std::function<Status(size_t index, const RestoreProgress&)>;
   Status run_each(const std::string& what, const std::vector<uint64_t>& sizes_bytes, const Job& job);
 
+  // As BackupReader::open(). A database that was still a file of the archive then has a state too, with the TXID 0.
   Result<std::shared_ptr<PastDatabase>> open_state(const std::string& name, const RestorePoint& point,
-                                                   const RestoreProgress& progress) {
-    return context_.open_state(*reader_, name, point, progress);
-  }
+                                                   const RestoreProgress& progress);
   // PastDatabase::restore(), for one large database at a time, since each of those keeps the store and the disk busy.
   Status restore_state(PastDatabase& state, File* file, const RestoreProgress& progress);
 
  private:
   explicit BackupSession(OperationContext& context) : context_(context) {}
+  // Null: the archive has no such SQLite file.
+  Result<std::shared_ptr<PastDatabase>> open_dormant(const std::string& name, const RestorePoint& point,
+                                                     const RestoreProgress& progress);
 
   OperationContext& context_;
+  std::string scratch_dir_;
   const std::unique_ptr<Clock> clock_ = system_clock();
   const std::unique_ptr<Random> random_ = system_random();
   std::unique_ptr<BackupEnvironment> environment_;
   std::shared_ptr<BackupReader> reader_;
   BackupSummary summary_;
   Mutex large_restore_;
+  Mutex dormant_mutex_;
+  std::map<int64_t, OperationContext::OpenDormant> dormant_ GUARDED_BY(dormant_mutex_);  // by the moment
 };
 
 // What the store has now.

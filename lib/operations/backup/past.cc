@@ -2,8 +2,11 @@
 
 #include <set>
 
+#include "backup/bootstrap/file_match.h"
 #include "backup/read/chain.h"
+#include "base/text.h"
 #include "base/text_table.h"
+#include "base/time_text.h"
 #include "db/state/paths.h"
 #include "history/mistake_reader.h"
 #include "node/admin/local_requests.h"
@@ -113,6 +116,26 @@ Result<Position> read_latest_writes(OpenPast& past, rows::MistakeReader& later, 
   return read.error().with_context("the latest writes cannot be checked, so nothing was changed");
 }
 
+// A database's first transaction holds the whole file. If that was among the application's files before, the rows that
+// the transaction has replaced are only there.
+Status check_not_first_write(OpenPast& past, TxId first) {
+  const std::string& name = past.range.name;
+  const BackedUpDatabase* const database = find_database(past.session.summary(), name);
+  if (!database) return {};
+  for (const RestorableSpan& span : database->spans) {
+    if (span.begin != RestorableSpan::Begin::kCreated || span.first.txid != first) continue;
+    const int64_t before_ms = span.first_ms - 1;
+    const auto state = past.session.open_state(name, {.time_ms = before_ms}, past.range.progress);
+    if (!state.ok() || state.value()->info().position.txid.value != 0) continue;
+    return Error(ErrorCode::kUnsupported,
+                 "that transaction has made a database of a stored file, and cannot be undone. Nothing was changed. "
+                 "This brings the file back, without any later write: litefs restore -time " +
+                     rfc3339_text(before_ms) + " -into-cluster " + (name.starts_with('-') ? "-- " : "") +
+                     shell_word(name));
+  }
+  return {};
+}
+
 Status apply_undo(OpenPast& past, rows::MistakeReader& reader, rows::Mistake& mistake, rows::UndoSettings settings,
                   std::chrono::milliseconds store_wait, rows::UndoReport& report) {
   // This leaves little to read under the lock. It also fails for a database that is gone, which must not be created.
@@ -149,6 +172,7 @@ Result<rows::UndoReport> undo_transactions(FileSystem& files, const PastRequest&
     rows::Mistake mistake;
     rows::MistakeReader reader(past.range, request.mistakes, mistake);
     TRY(past.read([&]() -> Status {
+      TRY(check_not_first_write(past, request.mistakes.front().first));
       TRY(reader.read_on(past.range.progress));
       if (!how.is_trial) return {};
       reader.end_reading();

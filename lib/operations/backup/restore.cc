@@ -189,6 +189,7 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   if (!session) return RestoreReport();
   const auto take = [&](size_t number, PastDatabase& state, RestoredDatabase& entry,
                         const RestoreProgress& progress) -> Status {
+    if (is_of_all && entry.was_dormant()) return {};  // it comes with the other files, byte for byte
     entry.file = target->path_of(file_of(entry.name));
     TRY(target->check(file_of(entry.name)));
     return target->stage(number, *session, state, progress);
@@ -198,6 +199,7 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   if (!backup.warning.empty()) report.warnings.push_back(backup.warning);
   const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
   for (size_t i = 0; i < staged.size(); ++i) {
+    if (staged[i].file.empty()) continue;
     const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));
     if (placed.ok()) {
       report.restored.push_back(staged[i]);

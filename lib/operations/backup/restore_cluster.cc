@@ -7,6 +7,7 @@
 #include <map>
 #include <sstream>
 
+#include "base/file_choice.h"
 #include "base/mutex.h"
 #include "base/text.h"
 #include "env/data_layout.h"
@@ -162,6 +163,8 @@ class ClusterRestore {
   Status import_one(const std::string& path, RestoredDatabase entry) {
     if (!entry.is_unchanged) {
       TRY(context_.check_interrupted());
+      // The node may still be writing this file, or its folder, out of the restored archive. A sync waits for that.
+      if (entry.was_dormant() && std::exchange(are_files_on_their_way_, false)) static_cast<void>(sync().ok());
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
       const ImportRequest import{
           .file = path, .name = entry.name, .wait = request_.wait, .checksum = entry.state.position.checksum};
@@ -171,6 +174,7 @@ class ClusterRestore {
           before.empty() || is_missing ? import_new(import, entry.state.permissions) : import_file(import);
       static_cast<void>(files_.remove(path).ok());
       TRY(imported);
+      if (entry.name == kArchiveName) are_files_on_their_way_ = is_present_stored_;
       entry.new_position = context_.transferred.back().position;
       before_.insert(before.begin(), before.end());
     }
@@ -255,6 +259,7 @@ class ClusterRestore {
   std::map<std::string, Position> live_;    // when the command began
   std::map<std::string, Position> before_;  // just before their import
   bool is_present_stored_ = false;
+  bool are_files_on_their_way_ = false;
   bool is_interrupted_ = false;
   Mutex verifying_;  // the node's client is for one thread at a time
   TemporaryDirectory temporary_;

@@ -15,10 +15,11 @@ namespace {
 const char* verb_of(const RestoreReport& report) { return report.is_plan ? "would restore " : "restored "; }
 
 std::string restored_line(const RestoreReport& report, const RestoredDatabase& db) {
-  const std::string state = position_text(db.state.position) + " of " + rfc3339_text(db.state.time_ms);
+  const std::string state = (db.was_dormant() ? "from the files" : position_text(db.state.position)) + " of " +
+                            rfc3339_text(db.state.time_ms);
   if (db.is_unchanged) return db.name + " has the state " + state + " already";
   return verb_of(report) + db.name + (db.file.empty() ? " into the cluster" : " to " + db.file) + ": " +
-         size_text(db.state.size_bytes()) + ", transaction " + state +
+         size_text(db.state.size_bytes()) + (db.was_dormant() ? ", " : ", transaction ") + state +
          (db.file.empty() ? "; it is at " + db.new_position + " now" : "");
 }
 

@@ -18,6 +18,9 @@ struct RestoredDatabase {
   std::string new_position{};          // in the cluster
   std::string undo{};                  // a command line; empty: there is none
   std::optional<Position> way_back{};  // the state that `undo` restores
+
+  // The archive had it as a file at that moment.
+  bool was_dormant() const { return state.position.txid.value == 0; }
 };
 
 struct RestoreFailure {

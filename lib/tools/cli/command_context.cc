@@ -6,6 +6,7 @@
 
 #include "base/file_choice.h"
 #include "env/beneath.h"
+#include "files/dormant_databases.h"
 #include "files/kept_files.h"
 #include "files/past_archive.h"
 #include "files/unpack.h"
@@ -82,6 +83,11 @@ Result<std::shared_ptr<PastDatabase>> CommandContext::open_state(BackupReader& r
                                                                  const RestorePoint& point,
                                                                  const RestoreProgress& progress) {
   return open_past_state(reader, name, point, progress);
+}
+
+Result<OperationContext::OpenDormant> CommandContext::open_dormant(const std::shared_ptr<PastDatabase>& archive,
+                                                                   const std::string& scratch_dir) {
+  return open_dormant_databases(archive, find_databases_path(), scratch_dir);
 }
 
 Result<uint64_t> CommandContext::unpack_files(const std::string& directory, const std::set<std::string>& databases,

@@ -27,11 +27,16 @@ class CommandContext final : public OperationContext {
   Scope limit_new_files(uint32_t mode) override;
   Result<std::shared_ptr<PastDatabase>> open_state(BackupReader& reader, const std::string& name,
                                                    const RestorePoint& point, const RestoreProgress& progress) override;
+  Result<OpenDormant> open_dormant(const std::shared_ptr<PastDatabase>& archive,
+                                   const std::string& scratch_dir) override;
   Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                 bool replaces) override;
   Status export_files(const std::string& directory, const std::string& target) override;
   Status restore_files(const std::string& directory, const std::vector<std::string>& roots) override;
   Status recover_litefs(FileSystem& files, const std::string& copy, const LitefsFiles& from) override;
+
+  // Answers the `databases_path` of files/dormant_databases.h.
+  std::function<std::string()> find_databases_path = [] { return ""; };
 
  private:
   std::ostream& err_;

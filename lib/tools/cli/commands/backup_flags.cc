@@ -3,6 +3,7 @@
 #include "base/time_text.h"
 #include "config/backup_keys.h"
 #include "config/values.h"
+#include "files/file_tree.h"
 #include "operations/backup/node_backup.h"
 #include "operations/backup/restore_report.h"
 
@@ -49,6 +50,17 @@ Result<LoadedConfig> config_of_call(const CliCall& call) {
                       .expand_variables = !call.has("no-expand-env"),
                       .ignores_security_errors = true,
                       .store_dir = call.store_dir()});
+}
+
+std::string databases_path_in_archive(const CliCall& call) {
+  const Result<LoadedConfig> config = config_of_call(call);
+  if (!config.ok()) return "";
+  const std::string& databases = config.value().options.program.serve.dir;
+  FileTree tree(config.value().options.program.files.directories, {}, "");
+  for (const FileTree::Root& root : tree.roots()) {
+    if (databases != root.path && is_inside(databases, root.path)) return root.key + databases.substr(root.path.size());
+  }
+  return "";
 }
 
 Result<BackupOptions> with_store_flags(CliCall& call, BackupOptions backup) {

@@ -14,6 +14,8 @@ namespace litefs {
 
 bool names_a_node(const CliCall& call);
 Result<LoadedConfig> config_of_call(const CliCall& call);
+// The archive's path of the configuration's serve.dir, if that lies below a files.dir. Else empty.
+std::string databases_path_in_archive(const CliCall& call);
 // With -from, -endpoint and their kin.
 Result<BackupOptions> with_store_flags(CliCall& call, BackupOptions backup);
 // By those flags, the node that is named, or the configuration. kNotFound: none has a store.
@@ -30,6 +32,7 @@ Result<Value> until_signal(CliCall& call, NodeClient node,
   const std::unique_ptr<Signals> signals = TRY(Signals::create());
   const std::unique_ptr<FileSystem> files = posix_file_system();
   CommandContext context(call.streams(), *signals, node);
+  context.find_databases_path = [&call] { return databases_path_in_archive(call); };
   Result<Value> value = work(*files, context);
   signals->release();
   return value;
