@@ -214,7 +214,13 @@ Status Keeper::follow(Archive& archive) {
     if (was_replaced || head_.number == 0 || std::ranges::any_of(compared_.unarchived, is_new)) compared_.roots.clear();
     to_place_.merge(changed);
   }
-  if (compared_.roots.empty()) TRY(compare(archive, head, was_replaced));
+  if (compared_.roots.empty()) {
+    const int64_t began_ns = file_clock_ns();
+    // Only what is known until now tells a change on this machine from one of the archive.
+    if (!known_.empty()) mirror_.strays().notice_changes();
+    TRY(compare(archive, head, was_replaced));
+    mirror_.strays().excuse(to_place_, began_ns);
+  }
   head_ = head;
   TRY(database_attributes_.read(archive));
   // A copy has given all files new times, so those do not tell which have changed here.

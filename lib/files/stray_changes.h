@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -34,6 +35,11 @@ class StrayChanges {
   void set_duty(Duty duty) { duty_ = duty; }
   // Before a change is forgotten or undone. A path that is as it should be does not count.
   void notice(const std::string& path);
+  // The same for all changes that are left. False: further ones may raise no event.
+  bool notice_changes();
+  // After a comparison that began at that time (file_clock_ns()). It has forgotten what was known, and the paths that
+  // it has found to differ may do so because the archive has gone back. Their present states do not count.
+  void excuse(const std::set<std::string>& paths, int64_t began_ns);
   // After the mirror has made it as the archive has it.
   void note_undone(const std::string& path);
 
@@ -63,6 +69,7 @@ class StrayChanges {
   Duty duty_ = Duty::kNone;
   uint64_t look_ = 0;
   std::map<std::string, Seen> seen_;
+  std::map<std::string, FileStamp> excused_;  // until they are placed
   std::string last_;
   std::pair<std::string, int64_t> vital_;  // recent(), and until when
   std::string routine_;                    // the path that the warning names

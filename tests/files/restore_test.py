@@ -14,7 +14,7 @@ from support.backed_up import sync
 from support.case import main
 from support.file_tree import tree_of
 from support.files import ARCHIVE, FilesCase, files_of, keeper_of, lost_files
-from support.node import CREATE, WAL, insert, until
+from support.node import CREATE, WAL, insert, new_port, until
 from support.sandbox import command
 
 
@@ -151,6 +151,41 @@ class Restores(FilesCase):
         self.succeeds(primary, *said.splitlines()[-1].split()[1:])
         self.assertEqual(tree_of(primary.files), second)
         self.until_alike(primary, replica)
+
+    def test_a_standby_tells_only_of_changes_that_were_made_there(self):
+        primary, replica = nodes = [self.back_up(node) for node in self.nodes(start=False, shares=True)]
+        replica.configure(proxy={"addr": f":{new_port()}", "target": f"127.0.0.1:{new_port()}", "standby": True})
+        _, moment, _ = self.history(self.started(nodes))
+
+        def undone():
+            events = replica.status()["timeline"]
+            return {event["what"].split()[3] for event in events if event["kind"] == "undone"}
+
+        def assert_only_told_of(name):
+            """The keeper reports the last such path, and the node looks at that report now and then."""
+            (replica.files / f"{name}.log").write_text("1")
+            until(lambda: f"{name}.log" in lost_files(replica))
+            self.assertEqual(undone() - told, set())
+            (replica.files / name).write_text("1")
+            told.add(str(replica.files / name))
+            until(lambda: told <= undone())
+            self.assertEqual(undone(), told)
+
+        told = set()
+        (primary.files / "key").write_text("newer")
+        (primary.files / "folder").mkdir()
+        os.link(primary.files / "later", primary.files / "folder/later")
+        self.until_alike(primary, replica)
+        self.succeeds(primary, "restore", "-into-cluster", "-all", "-time", moment)
+        self.until_alike(primary, replica)
+        assert_only_told_of("first")
+        os.kill(keeper_of(primary), signal.SIGSTOP)  # so the database reaches the replica before its folder
+        self.addCleanup(os.kill, keeper_of(primary), signal.SIGCONT)
+        (primary.files / "tenant").mkdir()
+        command("sqlite3", "-cmd", ".timeout 300000", primary.files / "tenant/app.db", WAL, CREATE)
+        until(lambda: "tenant/app.db" in replica.names())
+        replica.reach(primary, "tenant/app.db")
+        assert_only_told_of("second")
 
     def test_a_new_machine_has_its_files_before_its_application(self):
         node, _, _ = self.history()
