@@ -44,6 +44,10 @@ Result<uint64_t> OperationContext::unpack_files(const std::string&, const std::s
   return needs_program("an application's files", "restore -all");
 }
 
+Result<std::vector<std::string>> OperationContext::keep_cursors(const PresentFiles&, const std::string&) {
+  return needs_program("an application's files", "restore -all -into-cluster");
+}
+
 Status OperationContext::export_files(const std::string&, const std::string&) {
   return needs_program("kept directories", "kept export");
 }

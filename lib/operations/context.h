@@ -87,6 +87,14 @@ class OperationContext {
   // Writes the files of the archive in `directory` beside the `databases` there, and answers their number.
   virtual Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                         bool replaces);
+  // The archive as the cluster has it now: a state of the backup, or else the node's file. With neither it is not
+  // known.
+  struct PresentFiles {
+    std::shared_ptr<PastDatabase> state{};
+    std::string path{};
+  };
+  // As in files/kept_cursors.h. Any thread.
+  virtual Result<std::vector<std::string>> keep_cursors(const PresentFiles& present, const std::string& restored);
   // These two as in files/kept_files.h.
   virtual Status export_files(const std::string& directory, const std::string& target);
   virtual Status restore_files(const std::string& directory, const std::vector<std::string>& roots);

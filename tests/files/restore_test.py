@@ -291,6 +291,75 @@ class DormantDatabases(FilesCase):
         self.assertEqual(self.rows_in(self.restore("a.db")), [1, 2])
 
 
+class Cursors(FilesCase):
+    def setUp(self):
+        super().setUp()
+        nodes = [self.back_up(node).configure(changes={"databases": ["app.db"]}) for node in self.nodes(start=False)]
+        self.primary, self.replica = self.started(nodes)
+        self.primary.sql("app.db", WAL, CREATE)
+        self.cursor = self.primary.files / "feed/mail"
+        (self.primary.files / "upload").write_text("1")
+        sync(self.primary)
+
+    def deliver(self, *values):
+        """Inserts the values, and returns those whose insertion the feed then gives."""
+        for value in values:
+            self.primary.sql("app.db", insert(value))
+        lines = self.primary.output("changes", "app.db", "-no-follow", "-cursor", self.cursor).splitlines()
+        sync(self.primary)
+        return [event["after"]["x"] for event in map(json.loads, lines) if event["op"] == "insert"]
+
+    def make_cursor(self):
+        self.cursor.parent.mkdir()
+        self.cursor.write_text(self.primary.output("position", "app.db") + "\n")
+
+    def restore_all(self, moment, *flags):
+        done = self.primary.litefs("restore", "-time", moment, "-all", "-into-cluster", *flags)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.until_alike(self.primary, self.replica)
+        return done
+
+    def test_one_is_not_rewound_by_a_restore_or_by_its_undoing(self):
+        self.make_cursor()
+        self.assertEqual(self.deliver(1), [1])
+        # Neither a position without a lock, nor a lock beside something else, makes a cursor.
+        others = {"noted": self.cursor.read_text(), "job": "1", "job.lock": ""}
+        for name, text in others.items():
+            (self.primary.files / name).write_text(text)
+        sync(self.primary)
+        moment = now()
+        self.assertEqual(self.deliver(2, 3), [2, 3])
+        (self.primary.files / "noted").write_text(self.cursor.read_text())
+        (self.primary.files / "job").write_text("2")
+        done = self.restore_all(moment)
+        self.assertEqual(re.findall("warning: (.*) is a cursor.*stays", done.stderr), ["feed/mail"])
+        self.assertEqual({name: (self.primary.files / name).read_text() for name in others}, others)
+        self.assertEqual(self.deliver(4), [4])
+        position = self.cursor.read_text()
+        self.succeeds(self.primary, *re.search(f"litefs (restore .*{ARCHIVE})\n", done.stdout)[1].split())
+        self.assertEqual([self.cursor.read_text(), (self.primary.files / "job").read_text()], [position, "2"])
+
+    def test_one_that_is_newer_than_the_moment_stays_with_its_lock(self):
+        moment = now()
+        self.make_cursor()
+        for value, flags in (1, ()), (2, ("-url", self.primary.url)):
+            self.assertEqual(self.deliver(value), [value])
+            (self.primary.files / "upload").write_text("2")
+            lock = os.stat(f"{self.cursor}.lock").st_ino
+            self.assertIn("stays as it is", self.restore_all(moment, *flags).stderr)
+            self.assertEqual(os.stat(f"{self.cursor}.lock").st_ino, lock)
+            self.assertEqual(self.content(self.replica, "upload"), b"1")
+        self.assertEqual(self.deliver(3), [3])
+
+    def test_one_that_was_removed_comes_back_with_a_warning(self):
+        self.make_cursor()
+        self.deliver(1)
+        moment, position = now(), self.cursor.read_text()
+        shutil.rmtree(self.cursor.parent)
+        self.assertIn("can get changes again", self.restore_all(moment).stderr)
+        self.assertEqual(self.cursor.read_text(), position)
+
+
 ABC = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 FORMAT_1 = f"""
 CREATE TABLE entry(path BLOB PRIMARY KEY, kind INT, mode INT, uid INT, gid INT, mtime_ns INT, size INT, round INT,

@@ -7,6 +7,7 @@
 #include <map>
 #include <sstream>
 
+#include "backup/bootstrap/local_data.h"
 #include "base/file_choice.h"
 #include "base/mutex.h"
 #include "base/text.h"
@@ -166,8 +167,12 @@ class ClusterRestore {
       // The node may still be writing this file, or its folder, out of the restored archive. A sync waits for that.
       if (entry.was_dormant() && std::exchange(are_files_on_their_way_, false)) static_cast<void>(sync().ok());
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
-      const ImportRequest import{
+      ImportRequest import{
           .file = path, .name = entry.name, .wait = request_.wait, .checksum = entry.state.position.checksum};
+      if (entry.name == kArchiveName) {
+        TRY(keep_cursors(path, !before.empty()));
+        import.checksum = TRY(read_file_content(files_, path)).checksum;
+      }
       const bool is_missing =
           !databases_dir_.path.empty() && !files_.info(database_path(context_.node.data_dir(), entry.name)).ok();
       const Status imported =
@@ -179,6 +184,31 @@ class ClusterRestore {
       before_.insert(before.begin(), before.end());
     }
     report_.restored.push_back(std::move(entry));
+    return {};
+  }
+
+  // Just before the import, as a sender may have gone on during the download. Damaged files may be the reason for the
+  // restore, so it goes on if the present ones cannot be read.
+  Status keep_cursors(const std::string& path, bool has_archive) {
+    OperationContext::PresentFiles present;
+    const std::string& data_dir = context_.node.data_dir();
+    const bool is_local = has_archive && !databases_dir_.path.empty();
+    if (is_local) {
+      present.path = has_archive_apart(data_dir) ? database_path(data_dir, kArchiveName)
+                                                 : databases_dir_.path + "/" + kArchiveName;
+    }
+    const bool is_stored = has_archive && !is_local && is_present_stored_ && node_store_ == request_.restore.backup.url;
+    if (is_stored) {
+      TRY(sync());
+      TRY(session_->refresh());
+    }
+    const Status kept = session_->run("looking for cursors", [&](const RestoreProgress& progress) -> Status {
+      if (is_stored) present.state = TRY(session_->open_state(kArchiveName, {}, progress));
+      for (const std::string& said : TRY(context_.keep_cursors(present, path))) report_.warnings.push_back(said);
+      return {};
+    });
+    if (kept.ok() || kept.error().code() == ErrorCode::kCancelled) return kept;
+    report_.warnings.push_back("any cursor of 'litefs changes' goes back with the files: " + kept.error().message());
     return {};
   }
 

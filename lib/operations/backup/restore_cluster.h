@@ -2,7 +2,8 @@
 //
 //   1. The node uploads what it has. So the present state is in the store, and "now" can be restored.
 //   2. Each state is restored into $TMPDIR and proved. A database that has it already is left alone.
-//   3. Each file is imported (transfer/import.h), as one transaction.
+//   3. Each file is imported (transfer/import.h), as one transaction. The archive of the application's files first
+//      gets the present cursors (files/kept_cursors.h).
 //   4. The node uploads again, and the store tells which transaction came last before each import.
 //
 // An error means that nothing has changed. If the command is killed in step 3, each database is as it was or wholly

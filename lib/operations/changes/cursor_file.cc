@@ -10,9 +10,15 @@
 
 namespace litefs::following {
 
+std::string CursorFile::position_in(const std::string& content) {
+  const std::string text = without_blanks(content);
+  const Result<Position> position = parse_txid_or_position(text);
+  return position.ok() && position_text(position.value()) == text ? text : "";
+}
+
 Status CursorFile::lock() {
   // In files.dir, a file that stays open for writing would be copied again and again.
-  lock_ = Descriptor(open((path_ + ".lock").c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
+  lock_ = Descriptor(open((path_ + kLockSuffix).c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
   if (lock_.valid() && flock(lock_.get(), LOCK_EX | LOCK_NB) == 0) return {};
   const int error = errno;
   if (error == EWOULDBLOCK) return Error(ErrorCode::kBusy, "another command uses the cursor " + path_);
@@ -20,12 +26,9 @@ Status CursorFile::lock() {
 }
 
 Result<std::string> CursorFile::read() const {
-  constexpr size_t kBytesMax = 4096;
   if (!TRY(files_->exists(path_))) return Error(ErrorCode::kNotFound, "the cursor " + path_ + " does not exist");
   const Bytes bytes = TRY(files_->read_all(path_, kBytesMax));
-  std::string text = without_blanks({bytes.begin(), bytes.end()});
-  const Result<Position> position = parse_txid_or_position(text);
-  if (position.ok() && position_text(position.value()) == text) return text;
+  if (std::string position = position_in({bytes.begin(), bytes.end()}); !position.empty()) return position;
   return Error(ErrorCode::kCorrupt,
                "the cursor " + path_ + " has no position; remove it, and give -since or -snapshot");
 }

@@ -9,6 +9,12 @@ namespace litefs::following {
 
 class CursorFile {
  public:
+  static constexpr size_t kBytesMax = 4096;
+  static constexpr const char* kLockSuffix = ".lock";
+
+  // Of a file's content. Empty: it is no cursor's.
+  static std::string position_in(const std::string& content);
+
   explicit CursorFile(std::string path) : path_(std::move(path)) {}
 
   // Locks PATH.lock, because two commands with one cursor would move it past each other's events.

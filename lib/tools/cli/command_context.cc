@@ -7,6 +7,7 @@
 #include "base/file_choice.h"
 #include "env/beneath.h"
 #include "files/dormant_databases.h"
+#include "files/kept_cursors.h"
 #include "files/kept_files.h"
 #include "files/past_archive.h"
 #include "files/unpack.h"
@@ -94,6 +95,13 @@ Result<uint64_t> CommandContext::unpack_files(const std::string& directory, cons
                                               bool replaces) {
   const std::unique_ptr<Archive> archive = TRY(Archive::open_for_reading(directory + "/" + kArchiveName));
   return TRY(unpack_all(*archive, directory, databases, {replaces, [this] { return check_interrupted(); }})).files;
+}
+
+Result<std::vector<std::string>> CommandContext::keep_cursors(const PresentFiles& present,
+                                                              const std::string& restored) {
+  if (present.state) return keep_cursors_of(TRY(PastArchive::open(present.state))->archive(), restored);
+  return keep_cursors_of(*TRY(present.path.empty() ? Archive::blank() : Archive::open_for_reading(present.path)),
+                         restored);
 }
 
 Status CommandContext::export_files(const std::string& directory, const std::string& target) {

@@ -31,6 +31,7 @@ class CommandContext final : public OperationContext {
                                    const std::string& scratch_dir) override;
   Result<uint64_t> unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                 bool replaces) override;
+  Result<std::vector<std::string>> keep_cursors(const PresentFiles& present, const std::string& restored) override;
   Status export_files(const std::string& directory, const std::string& target) override;
   Status restore_files(const std::string& directory, const std::vector<std::string>& roots) override;
   Status recover_litefs(FileSystem& files, const std::string& copy, const LitefsFiles& from) override;
