@@ -152,40 +152,44 @@ class Restores(FilesCase):
         self.assertEqual(tree_of(primary.files), second)
         self.until_alike(primary, replica)
 
-    def test_a_standby_tells_only_of_changes_that_were_made_there(self):
-        primary, replica = nodes = [self.back_up(node) for node in self.nodes(start=False, shares=True)]
-        replica.configure(proxy={"addr": f":{new_port()}", "target": f"127.0.0.1:{new_port()}", "standby": True})
-        _, moment, _ = self.history(self.started(nodes))
+    def with_standby(self):
+        nodes = [self.back_up(node) for node in self.nodes(start=False, shares=True)]
+        nodes[1].configure(proxy={"addr": f":{new_port()}", "target": f"127.0.0.1:{new_port()}", "standby": True})
+        return self.started(nodes)
 
+    def assert_tells_only_of_its_own_change(self, standby):
         def undone():
-            events = replica.status()["timeline"]
-            return {event["what"].split()[3] for event in events if event["kind"] == "undone"}
+            return [event["what"].split()[3] for event in standby.status()["timeline"] if event["kind"] == "undone"]
 
-        def assert_only_told_of(name):
-            """The keeper reports the last such path, and the node looks at that report now and then."""
-            (replica.files / f"{name}.log").write_text("1")
-            until(lambda: f"{name}.log" in lost_files(replica))
-            self.assertEqual(undone() - told, set())
-            (replica.files / name).write_text("1")
-            told.add(str(replica.files / name))
-            until(lambda: told <= undone())
-            self.assertEqual(undone(), told)
+        # A log is not told of. Once the keeper has reported it, it has reported all that came before.
+        (standby.files / "own.log").write_text("1")
+        until(lambda: "own.log" in files_of(standby)["warning"])
+        self.assertEqual(undone(), [])
+        (standby.files / "own").write_text("1")
+        self.assertEqual(until(undone), [str(standby.files / "own")])
 
-        told = set()
+    def test_a_restore_is_no_change_on_a_standby(self):
+        primary, standby = nodes = self.with_standby()
+        _, moment, _ = self.history(nodes)
         (primary.files / "key").write_text("newer")
         (primary.files / "folder").mkdir()
         os.link(primary.files / "later", primary.files / "folder/later")
-        self.until_alike(primary, replica)
+        self.until_alike(primary, standby)
         self.succeeds(primary, "restore", "-into-cluster", "-all", "-time", moment)
-        self.until_alike(primary, replica)
-        assert_only_told_of("first")
-        os.kill(keeper_of(primary), signal.SIGSTOP)  # so the database reaches the replica before its folder
+        self.until_alike(primary, standby)
+        self.assert_tells_only_of_its_own_change(standby)
+
+    def test_the_folder_of_a_new_database_is_no_change_on_a_standby(self):
+        primary, standby = nodes = self.with_standby()
+        self.history(nodes)
+        self.until_alike(primary, standby)
+        os.kill(keeper_of(primary), signal.SIGSTOP)  # so the database reaches the standby before its folder
         self.addCleanup(os.kill, keeper_of(primary), signal.SIGCONT)
         (primary.files / "tenant").mkdir()
         command("sqlite3", "-cmd", ".timeout 300000", primary.files / "tenant/app.db", WAL, CREATE)
-        until(lambda: "tenant/app.db" in replica.names())
-        replica.reach(primary, "tenant/app.db")
-        assert_only_told_of("second")
+        until(lambda: "tenant/app.db" in standby.names())
+        standby.reach(primary, "tenant/app.db")
+        self.assert_tells_only_of_its_own_change(standby)
 
     def test_a_new_machine_has_its_files_before_its_application(self):
         node, _, _ = self.history()
