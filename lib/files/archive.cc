@@ -259,6 +259,22 @@ Result<std::set<std::string>> Archive::changed_since(int64_t number) {
   return paths;
 }
 
+// The databases may have lain above or below the top directory, so either name may be the end of the other.
+Result<std::string> Archive::trace_of(const std::string& database) {
+  const std::string name = "/" + database, last = name.substr(name.rfind('/'));
+  Query found = TRY(query(
+      "SELECT path FROM entry WHERE instr(path, ?1) UNION ALL SELECT path FROM removed WHERE instr(path, ?1)", last));
+  while (TRY(found.next())) {
+    std::string path = found.text(0);
+    const std::string rest = path.substr(root_key_of(path).size());
+    for (const char* suffix : {"", "-wal", "-journal"}) {
+      if (rest.ends_with(name + suffix) || (name + suffix).ends_with(rest)) return path;
+    }
+  }
+  if (TRY(head()).number == 0 || TRY(round(1))) return std::string();
+  return Error(ErrorCode::kUnavailable, "the archive has forgotten which files were removed long ago");
+}
+
 Status Archive::read_chunk(const std::string& hash, const std::function<Status(ByteView chunk)>& take) {
   Query found = TRY(query("SELECT bytes FROM chunk JOIN content ON id = content WHERE hash = ?", hash));
   if (!TRY(found.next()) || chunk_hash(found.bytes(0)) != hash) return damaged_archive("lacks a part of this file");

@@ -423,6 +423,13 @@ Status Keeper::store_beside_rounds() {
   return brought_.has_news() ? brought_.store(*TRY(open_archive()), head_) : Status();
 }
 
+std::string Keeper::trace_of(const std::string& database) {
+  const Result<Archive*> archive = open_archive();
+  const Result<std::string> path = archive.ok() ? archive.value()->trace_of(database) : archive.error();
+  if (!path.ok()) return path.error().message();
+  return path.value().empty() ? "" : tree_.shown(path.value()) + " has been stored as a file";
+}
+
 int64_t Keeper::done_until_ns() const { return std::min(changes_.done_until_ns(), recorder_.verified_until_ns()); }
 
 void Keeper::report_troubles(KeeperReport& report) {

@@ -33,6 +33,8 @@ class Keeper {
   Status place(const KeeperRequest& request);
   // After a place() that has succeeded.
   Status store();
+  // The same. Says why the archive may have bytes of this database; empty: it has never had that name.
+  std::string trace_of(const std::string& database);
   // Ends the steps of one request. Fills in all but the tickets and the errors.
   void rest(KeeperReport& report, bool has_succeeded);
   // Whether the next request should be made at once, as a large file is growing.

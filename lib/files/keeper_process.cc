@@ -81,6 +81,8 @@ class KeeperLoop {
     // The application need not wait until its files are stored for the first time.
     if (begins_term && role_ == KeeperRequest::Role::kLead) send_report();
     if (outcome.ok()) outcome = keeper_.store();
+    if (outcome.ok() && std::exchange(report_.searches, request_.searches) != request_.searches)
+      report_.trace = keeper_.trace_of(request_.sought);
     note(outcome, report_.stored_ticket, report_.store_error, report_.has_store_failed);
     keeper_.rest(report_, outcome.ok());
     send_report();

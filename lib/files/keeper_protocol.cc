@@ -65,7 +65,8 @@ void report_fields(auto& report, auto& visit) {
   visit(report.placed_ticket, report.stored_ticket, report.place_error, report.store_error, report.has_place_failed,
         report.has_store_failed, report.holds_changes, report.count, report.size_bytes, report.behind_since_ms,
         report.late_files, report.outward_links, report.lost_count, report.last_lost, report.shortfall,
-        report.lacks_writes, report.warning, report.has_conflict, report.last_stray, report.undone);
+        report.lacks_writes, report.warning, report.has_conflict, report.last_stray, report.undone, report.searches,
+        report.trace);
 }
 
 }  // namespace

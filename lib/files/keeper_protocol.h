@@ -51,6 +51,8 @@ struct KeeperRequest {
   uint64_t scans = 0;            // rises when the keeper is to look at every file first
   uint64_t responses = 0;        // rises when a response waits
   uint64_t syncs = 0;            // and when anything else does
+  uint64_t searches = 0;         // rises when the keeper is to look for traces of the database `sought`
+  char sought[256] = {};
   Role role = Role::kUndecided;
   ArchiveState archive = ArchiveState::kUnavailable;
 };
@@ -76,6 +78,8 @@ struct KeeperReport {
   std::string last_lost{};
   std::string last_stray{};
   std::string undone{};  // StrayChanges::recent()
+  uint64_t searches = 0;
+  std::string trace{};  // what the last of those has found (Keeper::trace_of())
 
   bool operator==(const KeeperReport&) const = default;
   Bytes encode() const;

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "base/file_choice.h"
 #include "base/json_writer.h"
 #include "base/text_table.h"
 #include "config/values.h"
@@ -26,14 +27,15 @@ struct EraseRequest {
   Erasure erasure;
   bool is_confirmed = false;
   bool is_local = false;
-  std::string skipped;  // nodes, with commas between them
+  std::string skipped;  // nodes and the archive's name, with commas between them
 };
 
 struct ErasedNodes {
   std::set<NodeId> done;
   std::string names;  // of those, for the user
   bool has_known = false;
-  std::map<std::string, std::string> failed;  // the reasons, by URL or else by host name
+  std::map<std::string, std::string> failed{};  // the reasons, by URL or else by host name
+  std::string trace{};                          // the first that has been found among the application's files
 };
 
 void erase_on_others(Node& node, const EraseRequest& request, ErasedNodes& nodes) {
@@ -53,6 +55,7 @@ void erase_on_others(Node& node, const EraseRequest& request, ErasedNodes& nodes
       if (nodes.done.insert(answer.value().node).second)
         nodes.names += ", " + answer.value().hostname + " (" + peer.url + ")";
       nodes.has_known = nodes.has_known || answer.value().has_known;
+      if (nodes.trace.empty()) nodes.trace = answer.value().trace;
       wanted.insert(wanted.end(), answer.value().others.begin(), answer.value().others.end());
     }
     // Behind NAT, its URL may lead to another node.
@@ -70,10 +73,15 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
     return Error(ErrorCode::kInvalid, "nothing brings '" + name + "' back after that; confirm it with -force");
   if (const std::shared_ptr<Database> database = node.store().find(name)) erasure.deletion = database->position().txid;
   BackupControl* const backup = request.is_local ? nullptr : node.environment().backup;
-  ErasedNodes nodes{{node.node_file().node()}, node.options().hostname + " (this one)", false, {}};
+  ErasedNodes nodes{{node.node_file().node()}, node.options().hostname + " (this one)"};
+  // The log before the backup, to which a deletion of the archive passes.
+  nodes.trace = trace_in_files(node, erasure);
   if (backup) {
-    const Status erased =
-        backup->erase({.name = name, .timeout_ms = kErasureStoreMaxMs, .is_cancelled = erasure.is_cancelled});
+    bool has_deleted_archive = false;
+    const Status erased = backup->erase(
+        {.name = name, .timeout_ms = kErasureStoreMaxMs, .is_cancelled = erasure.is_cancelled}, has_deleted_archive);
+    if (has_deleted_archive && name != kArchiveName && nodes.trace.empty())
+      nodes.trace = "the backup has a deleted archive, for backup.retention";
     nodes.has_known = erased.ok();
     if (!erased.ok() && erased.error().code() != ErrorCode::kNotFound)
       return erased.error().with_context("'" + name + "' is not erased from the backup");
@@ -88,12 +96,22 @@ Result<std::string> erase_database(Node& node, EraseRequest request) {
                  "'" + name + "' is not erased on " + printable(failures) +
                      ". Run this again later. If a node is gone for good, or erased with -local, name it with -skip");
   }
+  if (!nodes.trace.empty() && std::ranges::count(split_list(request.skipped, ','), kArchiveName) == 0) {
+    return Error(ErrorCode::kExists,
+                 "the history of the files may still hold '" + name + "' (" + printable(nodes.trace) +
+                     "); all else is erased. 'litefs delete .litefs-files', run once, begins that history anew, and "
+                     "the old one expires by the retentions. Run this again then, or add -skip .litefs-files");
+  }
+  const std::shared_ptr<Database> archive = node.store().find(kArchiveName);
+  std::string files;
+  if (archive && archive->exists()) files = ". Uploads and other files stay in the history of the files";
+  if (!nodes.trace.empty()) files += ". The archive may still hold " + name + " (" + printable(nodes.trace) + ")";
   if (!nodes.has_known) return Error(ErrorCode::kNotFound, "nothing is known of '" + name + "'; is that its name?");
-  if (request.is_local) return "erased " + name + " from this node only";
+  if (request.is_local) return "erased " + name + " from this node only" + files;
   return "erased " + name + " from " + (backup ? "the backup and " : "") + std::to_string(nodes.done.size()) +
          (nodes.done.size() == 1 ? " node: " : " nodes: ") + nodes.names +
          ". Any other node needs 'litefs erase -local'" +
-         (backup ? ". A store with versions, soft deletion or snapshots has it until those expire" : "");
+         (backup ? ". A store with versions, soft deletion or snapshots has it until those expire" : "") + files;
 }
 
 }  // namespace

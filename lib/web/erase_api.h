@@ -4,6 +4,7 @@
 //   2. It erases the backup, which may need the log to store the deletion first.
 //   3. It erases its own copies. From then on it can send the content to no replica.
 //   4. It asks each node that it knows, and each node that those know.
+//   5. It fails if a node or the backup may have the content among the application's files.
 //
 // Nothing is noted in between: each step can be repeated, and a crash leaves the rest to the next request.
 // Thread rule: the web loop's thread.

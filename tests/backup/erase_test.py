@@ -1,11 +1,14 @@
 """`litefs erase` leaves nothing of one database, and all of the others."""
 
+import contextlib
 import json
 import signal
+import sqlite3
 
 from support.backed_up import BackupCase, dump
 from support.case import main
 from support.cluster import make_primary, start_all
+from support.files import ARCHIVE, FilesCase
 from support.follower import Follower
 from support.mounted import BLOBS, blobs, content_of, now_text
 from support.node import CREATE, WAL, insert, until
@@ -353,6 +356,69 @@ class Nodes(EraseCase):
         self.erase(node)
         until(lambda: "PROBLEM" not in node.litefs("status").stdout)
         self.assertNotIn('"table"', node.request(f"/changes?name={GONE}").text)
+
+
+class AmongFiles(FilesCase, EraseCase):
+    way = "serve"
+    sync = EraseCase.sync
+
+    def begin(self, **keys):
+        """Two nodes, of which the first has stored GONE and a neighbour as ordinary files."""
+        nodes = [self.back_up(node, {"hourly_ms": 50, "daily_ms": 200}, **keys)
+                 for node in self.nodes(start=False, shares=True)]
+        primary = self.started(nodes)[0]
+        (primary.files / "t").mkdir()
+        for name in GONE, NEIGHBOURS[0]:
+            self.put([primary], name, self.plain_file(CREATE, row_of(name, 1)).read_bytes())
+        self.sync(primary)
+        return nodes
+
+    def until_refused(self, node, why, *flags):
+        until(lambda: why in (text := self.refusal(node, "-force", *flags, GONE)) and "may still hold" in text)
+
+    def test_it_fails_until_the_history_of_the_files_has_lost_the_database(self):
+        primary, replica = nodes = self.begin()
+        primary.sql(GONE, WAL, row_of(GONE, 2))
+        until(lambda: GONE in primary.names() and GONE in replica.names())
+        self.delete(primary)
+        self.until_refused(primary, f"{primary.files / GONE} has been stored as a file")
+        self.until_refused(replica, "has been stored as a file", "-local")
+        self.assertIn("may still hold", self.erase(primary, "-skip", ARCHIVE))
+        self.assertTrue(self.in_store())
+
+        until(lambda: primary.litefs("delete", ARCHIVE).returncode == 0)
+        for node in nodes:
+            copy, = until(lambda: json.loads(node.output("kept", "list", "-json"))["kept"])
+            self.until_refused(node, f"the kept copy {copy['id']}", "-local")
+            self.succeeds(node, "kept", "remove", copy["id"])
+        for node, left in (primary, "for backup.retention"), (replica, None):
+            self.until_refused(node, f"on {node.name}, the change log has", "-local")
+            self.sync(primary)
+            node.stop()
+            self.until_ready(node.configure(data={"retention": "1s", "retention-monitor-interval": "1s"}).start())
+            self.put([primary], node.name, b"an upload")
+            if left:
+                self.until_refused(primary, left)
+        primary.stop()
+        self.back_up(primary, {"hourly_ms": 50, "daily_ms": 200}, retention="1s").start()
+        answer = until(lambda: primary.litefs("erase", "-force", GONE).stdout)
+        self.assertTrue(answer.endswith("Uploads and other files stay in the history of the files\n"), answer)
+        self.assertEqual([self.in_store(), *map(self.on_node, nodes)], [[], [], []])
+        self.assertTrue(self.in_store(NEIGHBOURS[0]))
+        self.until_alike(primary, replica)
+        self.assertIn(marker_of(NEIGHBOURS[0]), self.content(replica, NEIGHBOURS[0]))
+
+    def test_a_file_that_was_never_opened_is_found_and_a_forgotten_one_is_not_taken_as_absent(self):
+        primary, _ = self.begin()
+        (primary.files / GONE).unlink()
+        self.until_refused(primary, "has been stored as a file")
+        until(lambda: "is that its name" in self.refusal(primary, "-force", "u/a.db"))
+        primary.stop()
+        path, = (path for path in primary.directory.rglob(ARCHIVE) if path.is_file())
+        with contextlib.closing(sqlite3.connect(path)) as archive:
+            archive.executescript("DELETE FROM round WHERE number = 1; DELETE FROM removed")
+        primary.start()
+        self.until_refused(primary, "has forgotten")
 
 
 main()

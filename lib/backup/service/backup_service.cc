@@ -190,7 +190,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     return wait_restorable({}, wait, env_.runtime.now() + std::chrono::milliseconds(wait.timeout_ms), is_running);
   }
 
-  Status erase(const Wait& wait) override {
+  Status erase(const Wait& wait, bool& has_deleted_archive) override {
     Node* const node = node_;
     if (!node) return Error(ErrorCode::kReadOnly, "the node is starting or stopping");
     const auto is_primary = [&] { return node->role() == NodeRole::kPrimary ? Status() : Status(node->read_only()); };
@@ -213,6 +213,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
       if (trouble.empty()) until = deadline_after(wait.timeout_ms);
       if (env_.runtime.now() > until) return Error(ErrorCode::kTimedOut, trouble);
     }
+    has_deleted_archive = erasure->has_deleted_archive;
     TRY(erasure->outcome);
     for (const std::string& path : unfinished) TRY(env_.files.remove_if_there(path));
     return {};

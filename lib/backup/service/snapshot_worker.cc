@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/file_choice.h"
+
 namespace litefs {
 namespace {
 
@@ -72,6 +74,11 @@ Status SnapshotWorker::erase(BackupErasure& erasure) {
   };
   const bool is_known = erasure.deletion != Position() || parts_.run.with_catalog([&](const BackupCatalog& catalog) {
     return catalog.databases.contains(erasure.name);
+  });
+  erasure.has_deleted_archive = parts_.run.with_catalog([](const BackupCatalog& catalog) {
+    const auto archive = catalog.databases.find(kArchiveName);
+    const auto ends_deleted = [](const Timeline& one) { return one.size_pages == 0 && !one.is_erased(); };
+    return archive != catalog.databases.end() && std::ranges::any_of(archive->second.timelines, ends_deleted);
   });
   Status done = is_known ? maintenance_.erase(erasure.name, erasure.deletion, pause)
                          : Error(ErrorCode::kNotFound, "no such database");

@@ -27,6 +27,7 @@ struct BackupErasure {
   std::string name;
   Position deletion;     // zero: the node lacks the name. If the backup does too, it is taken for a mistake
   int64_t pause_ms = 0;  // between the new catalog and the first deletion
+  bool has_deleted_archive = false;
   Status outcome = Error(ErrorCode::kUnavailable, "the upload has ended");
   std::atomic<bool> is_done{false};  // set after the outcome
 };

@@ -50,6 +50,8 @@ Status IncomingRecords::apply(const std::vector<Bytes>& records, std::optional<T
                reader.header().txid_first.value != position.txid.value + 1) {
       return Error(ErrorCode::kDiverged, "records of '" + paths_.name() + "' do not follow each other");
     }
+    // As on the primary, so that retention ends a deleted database's content.
+    if ((reader.header().flags & RecordHeader::kDrop) != 0) state_.log().set_segment_bytes(0);
     entries.push_back(ChangeLog::Entry{info_of(reader, position), ByteView(records[next])});
     position = entries.back().info.position;
   }

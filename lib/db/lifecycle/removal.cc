@@ -190,7 +190,7 @@ Status Removal::erase_log() {
   TRY(state_.sync_log());
   TRY(state_.sync_control());
   TRY(log.trim({.bytes_hard_max = 1, .retiring = std::bind_front(&PastPositions::add, &past)}));
-  // Only a primary gives the deletion a segment of its own.
+  // A replica's segment also has the records that came together with the deletion.
   if (log.last() && log.last()->txid_first != log.end().segment_txid) {
     std::vector<Position> positions;
     const std::unique_ptr<LogCursor> cursor = TRY(log.read_after(TRY(log.oldest_before()).value_or(Position())));

@@ -79,7 +79,8 @@ class BackupControl {
   // Takes the history of the deleted database `wait.name` out of the store, and blocks until no object has its content.
   // The timeout counts only while the store fails. kExists: the backup has it as a database that exists. kNotFound:
   // neither the backup nor this node has known the name, and nothing was done.
-  virtual Status erase(const Wait& wait) = 0;
+  // `has_deleted_archive` tells whether the store still has a deleted archive of the application's files.
+  virtual Status erase(const Wait& wait, bool& has_deleted_archive) = 0;
   // After a forced promotion: this primary's data is to become the newest state, even if the backup has later commits.
   virtual void take_over() = 0;
 

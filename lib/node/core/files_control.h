@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <string>
 
 #include "base/result.h"
 #include "base/types.h"
@@ -52,6 +53,8 @@ class FilesControl {
   virtual Position placed_position() = 0;
   // How much longer than usual the replicas and the backup may need, as they are still getting large files.
   virtual int64_t allowance_ms() = 0;
+  // kExists: the archive may have bytes of this database, from a time when that was an ordinary file.
+  virtual Status check_never_stored(const std::string& database, const Wait& wait) = 0;
   virtual FilesStatus status() = 0;
   // From here on each wait fails.
   virtual void stop() = 0;

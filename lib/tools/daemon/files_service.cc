@@ -392,6 +392,20 @@ int64_t FilesService::allowance_ms() {
   return allowed_until_ms_ - now_ms;
 }
 
+Status FilesService::check_never_stored(const std::string& database, const Wait& wait) {
+  uint64_t search = 0;
+  {
+    MutexLock asking(asking_);
+    char* const sought = last_.request.sought;
+    sought[database.copy(sought, sizeof last_.request.sought - 1)] = '\0';
+    search = ++last_.request.searches;
+  }
+  TRY(wait_for(wait, true));
+  MutexLock lock(mutex_);
+  if (report_.searches != search) return Error(ErrorCode::kBusy, "the keeper of the files is busy");
+  return report_.trace.empty() ? Status() : Error(ErrorCode::kExists, report_.trace);
+}
+
 FilesStatus FilesService::status() {
   FilesStatus status;
   for (const FilesOptions::Directory& directory : settings_.files.directories)

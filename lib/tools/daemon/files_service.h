@@ -47,6 +47,7 @@ class FilesService final : public FilesControl, private NodeWatcher {
   bool is_unfit() override;
   Position placed_position() override;
   int64_t allowance_ms() override;
+  Status check_never_stored(const std::string& database, const Wait& wait) override;
   FilesStatus status() override;
   void stop() override;
 

@@ -1,13 +1,16 @@
 #include "web/peers/erasure.h"
 
+#include "base/file_choice.h"
 #include "base/text.h"
 #include "db/database.h"
 #include "db/kept/kept_copies.h"
 #include "db/lifecycle/removal.h"
+#include "db/state/history.h"
 #include "db/store.h"
 #include "env/directory_tree.h"
 #include "node/cluster/identity.h"
 #include "node/core/feed_control.h"
+#include "node/core/files_control.h"
 #include "node/node.h"
 #include "node/status_reporter.h"
 #include "repl/replica_connector.h"
@@ -29,6 +32,7 @@ Result<ErasureAnswer> parse_erasure_answer(ByteView bytes) {
   answer.has_known = TRY(in.u8()) != 0;
   answer.error = TRY(in.string(kErasureAnswerBytesMax));
   answer.hostname = TRY(in.string(kErasureAnswerBytesMax));
+  answer.trace = TRY(in.string(kErasureAnswerBytesMax));
   for (uint64_t left = TRY(in.varint()); left != 0; --left) {
     LeasePeer& other = answer.others.emplace_back();
     other.node.value = TRY(in.le64());
@@ -63,7 +67,36 @@ Result<bool> erase_as_asked(Node& node, const std::string& line, Erasure& erasur
   return erase_on_node(node, erasure);
 }
 
+// An archive that has been begun anew knows no name of the former one, which may be in the log and in kept copies.
+Status check_not_in_files(Node& node, const Erasure& erasure) {
+  const NodeEnvironment& env = node.environment();
+  const std::shared_ptr<Database> archive = node.store().find(kArchiveName);
+  if (env.keeper) {
+    TRY(env.keeper->check_never_stored(erasure.name, {.is_cancelled = erasure.is_cancelled}));
+  } else if (archive && archive->exists()) {
+    return Error(ErrorCode::kExists, "without files.dir the node cannot search the archive");
+  }
+  for (const KeptCopy& copy : TRY(list_kept_copies(env.files, node.options().data_dir))) {
+    const bool has_file = copy.kind == KeptCopy::Kind::kFiles && TRY(env.files.exists(copy.path + "/" + erasure.name));
+    if (has_file || copy.name.starts_with(kArchiveName))
+      return Error(ErrorCode::kExists, "the kept copy " + copy.id + " is yours to remove");
+  }
+  const std::optional<Position> oldest = archive ? TRY(archive->history().oldest()) : std::nullopt;
+  if (!oldest) return {};
+  const std::unique_ptr<LogCursor> cursor = TRY(archive->history().read_after(*oldest));
+  for (bool is_first = true; TRY(cursor->next()); is_first = false) {
+    if (!is_first && (TRY(RecordReader::open(cursor->record())).header().flags & RecordHeader::kDrop) != 0)
+      return Error(ErrorCode::kExists, "the change log has a deleted archive, for data.retention");
+  }
+  return {};
+}
+
 }  // namespace
+
+std::string trace_in_files(Node& node, const Erasure& erasure) {
+  const Status absent = erasure.name == kArchiveName ? Status() : check_not_in_files(node, erasure);
+  return absent.ok() ? "" : "on " + node.options().hostname + ", " + absent.error().message();
+}
 
 Status check_erasable_soon(Node& node, const Erasure& erasure) {
   const NodeEnvironment& env = node.environment();
@@ -156,6 +189,7 @@ Bytes answer_erasure(Node& node, const std::string& line, std::function<bool()> 
   out.u8(done.ok() && done.value() ? 1 : 0);
   out.string(done.ok() ? "" : done.error().message());
   out.string(node.options().hostname);
+  out.string(done.ok() ? trace_in_files(node, erasure) : "");
   out.varint(others.size());
   for (const LeasePeer& other : others) {
     out.le64(other.node.value);

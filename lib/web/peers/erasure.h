@@ -3,7 +3,8 @@
 //   dialler   kErasePreface, then one line: the cluster's id and the TXID of the deletion, as 16 hex digits each, and
 //             the database's name, without blanks between them
 //   acceptor  u64 its id, u8 whether it has known the name, str its error (empty: it is done), str its host name,
-//             v count, count × (u64 id or 0, str host name, str url) of the nodes that it knows. Then it closes
+//             str what trace_in_files() says, v count, count × (u64 id or 0, str host name, str url) of the nodes that
+//             it knows. Then it closes
 //
 // The notation is that of repl/wire.h. Releases up to 0.4.0 close without an answer.
 // Thread rule: any thread that may wait, but no loop's.
@@ -32,6 +33,9 @@ struct Erasure {
 Status check_erasable_soon(Node& node, const Erasure& erasure);
 // Answers whether the node has known the name.
 Result<bool> erase_on_node(Node& node, const Erasure& erasure);
+// Says why this node may have the content among its copies of the application's files, which no erasure changes. Empty:
+// it has none under that name.
+std::string trace_in_files(Node& node, const Erasure& erasure);
 // All other nodes that this one has heard of. Those that are connected have their ids.
 std::vector<LeasePeer> known_nodes(Node& node);
 
@@ -40,6 +44,7 @@ struct ErasureAnswer {
   bool has_known = false;
   std::string error{};
   std::string hostname{};
+  std::string trace{};
   std::vector<LeasePeer> others{};
 };
 Result<ErasureAnswer> ask_to_erase(Node& node, const std::string& url, const Erasure& erasure);

@@ -70,7 +70,6 @@ Result<int> undelete_command(CliCall& call) {
 
 Result<int> erase_command(CliCall& call) {
   if (call.words().size() != 1) return call.wrong("erase takes a database's name");
-  TRY(call.exclude({"local", "skip"}));
   std::string target = "/erase?name=" + percent_encode(call.words()[0]);
   if (call.has("force")) target += "&force=true";
   if (call.has("local")) target += "&local=true";

@@ -67,10 +67,11 @@ CliCommand erase_entry() {
 kept copies and feed. Nothing brings it back. Run it on the primary. If a node or the store has not done its part, the
 command fails and names it; run the command again then.
 
-It does not reach exports, a bucket's old versions, read replicas that are away, or nodes that only follow the bucket.)",
+It does not reach exports, a bucket's old versions, read replicas that are away, or nodes that only follow the bucket.
+Nor does it change the history of the files in files.dir, and it fails while that may hold NAME.)",
           .terms = {{"-force", "confirm it; without this nothing is changed"},
                     {"-local", "erase only on this node, which may be a replica"},
-                    {"-skip NODE", "leave out this node, as the error names it; may be repeated"},
+                    {"-skip NODE", "leave out this node, as the error names it, or .litefs-files; may be repeated"},
                     kConfigFlag,
                     kDataFlag,
                     kUrlFlag,
