@@ -116,8 +116,9 @@ class PastWalk {
       start = &legs_.front();
       if (start->timeline->has_creation && start->first().position.txid.value == 1) return {};
       const std::string begins = "the backup of " + range_.name + " begins after transaction " +
-                                 short_txid(start->first().position.txid) + ", at " +
-                                 rfc3339_text(start->first().time_ms);
+                                 short_txid(start->first().position.txid) +
+                                 (start->timeline->is_erased() ? ", as all before it has been erased"
+                                                               : ", at " + rfc3339_text(start->first().time_ms));
       if (range_.since.txid || (range_.since.time_ms && !visitor_.takes_each))
         return Error(ErrorCode::kInvalid, begins);
       range_.warn(begins);

@@ -122,6 +122,7 @@ class Backup(EraseCase):
         primary.until_rows([7], GONE)
         self.sync(replica)
         self.assertEqual(self.rows_in(self.restore(GONE)), [7])
+        self.assertIn("as all before it has been erased", replica.litefs("history", GONE).stderr)
         self.assertEqual([self.in_store(), *map(self.on_node, nodes)], [[], [], []])
         self.assertEqual([node.lost() + [node.logged("has a gap")] for node in nodes], [[0], [0]])
 

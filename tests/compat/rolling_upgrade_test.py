@@ -321,6 +321,8 @@ class Erasure(BackedUpCase):
         old.output("restore", "-all", "-time", moment, "all")
         self.assertEqual([path.name for path in (old.directory / "all").glob("*.db")], ["app.db"])
         make_primary(old)
+        refused = new.litefs("erase", "-force", "-url", old.url, "gone.db")
+        self.assertIn("lacks this command: upgrade it", refused.stderr)
         old.sql("gone.db", TABLE, "INSERT INTO t VALUES(3)")
         self.check_backup(old, ["app.db", "gone.db"])
 

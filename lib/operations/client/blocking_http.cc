@@ -178,6 +178,11 @@ Status BlockingHttp::answer() {
                  shown_ + " needs a token: give -token or set " + kTokenVariable + "; 'litefs token new' makes one",
                  ErrorCause::kNeedsToken);
   }
+  if (status == 404 && body == "404 page not found\n") {
+    return Error(
+        ErrorCode::kNotFound,
+        shown_ + " lacks this command: upgrade it, if it is a node of an earlier release (404 page not found)");
+  }
   const ErrorCode code = status == 404   ? ErrorCode::kNotFound
                          : status == 503 ? ErrorCode::kBusy
                          : status == 504 ? ErrorCode::kTimedOut
