@@ -34,7 +34,7 @@ class FeedService final : public FeedControl, private NodeWatcher {
   Status while_closed(const std::string& database, const std::function<Status()>& work) override;
   std::vector<FeedStatus> statuses() override;
   std::optional<FeedStatus> trouble() override;
-  std::vector<FeedWarning> warnings() override { return warnings_.current(node_->is_primary()); }
+  std::vector<FeedWarning> warnings(bool is_primary) override { return warnings_.current(is_primary); }
   void note_webhook(const std::string& database, bool is_failing) override;
   std::vector<FeedTransaction> recent(const std::string& database) override;
 

@@ -97,7 +97,7 @@ class FeedControl {
   virtual std::vector<FeedStatus> statuses() = 0;
   // A stopped feed, or else a paused one. Its cost does not grow with the healthy ones.
   virtual std::optional<FeedStatus> trouble() = 0;
-  virtual std::vector<FeedWarning> warnings() = 0;
+  virtual std::vector<FeedWarning> warnings(bool is_primary) = 0;
   // A sender says whether its receiver has taken the last request.
   virtual void note_webhook(const std::string& database, bool is_failing) = 0;
   // The last transactions since the node's start, the newest first.

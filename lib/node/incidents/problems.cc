@@ -176,7 +176,8 @@ void ProblemFinder::find_in_storage(Problems& found) const {
                               : "mend that cause; the feed then catches up by itself"},
         is_stopped ? 0 : kLagProblemMs};
   }
-  for (const FeedWarning& warning : parts_.env.feeds ? parts_.env.feeds->warnings() : std::vector<FeedWarning>())
+  if (!parts_.env.feeds) return;
+  for (const FeedWarning& warning : parts_.env.feeds->warnings(is_primary))
     found[warning.key] = {{.kind = "changes", .what = warning.what, .remedy = warning.remedy}, kBriefMs};
 }
 
