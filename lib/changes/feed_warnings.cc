@@ -81,7 +81,7 @@ std::vector<FeedWarning> FeedWarnings::current(bool is_primary) {
                 [this](const auto& entry) { return entry.second + kWebhookReportAgeMax < env_->runtime.now(); });
   if (const auto first = webhook_failed_at_.begin(); first != webhook_failed_at_.end()) {
     found.push_back({"changes-webhook", "a webhook does not take the changed rows of " + first->first,
-                     "mend the receiver; the output of 'litefs changes -post' has the cause"});
+                     "mend the receiver or the sender; the output of 'litefs changes -post' has the cause"});
   }
   return found;
 }

@@ -282,6 +282,72 @@ class Command(ServeCase):
         make_primary(next(node for node in nodes if node is not self.primary))
         until(lambda: "webhook" not in self.problems())
 
+    def test_a_sender_that_cannot_start_is_a_problem(self):
+        self.begin()
+        self.cursor.unlink()
+        self.fails("say where to begin", "-cursor", self.cursor, "-post", Webhook(self).url)
+        until(lambda: "a webhook does not take" in self.problems())
+
+    def test_a_sender_goes_on_where_another_has_left_the_cursor(self):
+        node, hook = self.begin(), Webhook(self)
+
+        def move_cursor(position):
+            (self.top / "moved").write_text(position + "\n")
+            (self.top / "moved").replace(self.cursor)
+        node.sql("app.db", insert(2))
+        earlier = node.output("position", "app.db")
+        node.sql("app.db", insert(3))
+        self.follow("-post", hook.url)
+        self.until_delivered()
+        move_cursor(earlier)
+        self.until_delivered()
+        self.assertEqual(inserted(hook.taken()), [2, 3, 3])
+
+        move_cursor(earlier)  # as a replica undoes each change
+        node.sql("app.db", insert(4))
+        self.until_delivered()
+        hook.status = 503
+        node.sql("app.db", insert(5))
+        until(lambda: "status 503" in self.err.read_text())
+        move_cursor(node.output("position", "app.db"))
+        until(lambda: self.err.read_text().count("another sender has moved the cursor") == 2)
+        hook.status = 204
+        node.sql("app.db", insert(6))
+        self.until_delivered()
+        self.assertEqual(inserted(hook.taken()), [2, 3, 3, 4, 6])
+
+    def test_one_sender_stands_back_while_two_containers_overlap(self):
+        hook = Webhook(self)
+
+        def container(name):
+            node = self.node()
+            site = self.top / name
+            site.mkdir()
+            node.data, node.database, node.cursor = site / ".litefs", site / "app.db", site / "cursor"
+            start = ['sqlite3 "$1" ".timeout 60000" "$2"; exec "$0" changes app.db -data "$3" -snapshot -cursor "$4" '
+                     '-post "$5"', LITEFS, node.database, f"{WAL}; {CREATE}", node.data, node.cursor, hook.url]
+            node.command = lambda _: [LITEFS, "replicate", "-changes", "-app-dir", site, f"file://{self.top}/backup",
+                                      "--", "sh", "-c", *start]
+            node.start(wait=False)
+            until(node.cursor.exists)
+            return node
+
+        def add(node, row):
+            subprocess.run([LITEFS, "run", "-data", node.data, "--", "sqlite3", node.database, ".timeout 60000",
+                            insert(row)], check=True)
+            until(lambda: row in inserted(hook.taken()))
+        old = container("old")
+        add(old, 1)
+        subprocess.run([LITEFS, "backup", "sync", "-data", old.data], check=True, capture_output=True)
+        new = container("new")
+        rows = itertools.count(2)
+        until(lambda: add(old, next(rows)) or new.logged("another sender has moved the cursor"))
+        for node in new, old, new:
+            add(node, next(rows))
+        old.end(signal.SIGTERM)
+        add(new, last := next(rows))
+        self.assertEqual(list(dict.fromkeys(inserted(hook.taken()))), list(range(1, last + 1)))
+
     def test_replicate_has_a_flag_for_the_feed(self):
         database = self.plain_file(WAL, CREATE, insert(1)).rename(self.top / "app.db")
         done = subprocess.run([LITEFS, "replicate", "-changes", database, f"file://{self.top}/backup", "--", LITEFS,

@@ -25,7 +25,7 @@ Status CursorFile::lock() {
   return errno_error(error, "lock the cursor " + path_);
 }
 
-Result<std::string> CursorFile::read() const {
+Result<std::string> CursorFile::position() const {
   if (!TRY(files_->exists(path_))) return Error(ErrorCode::kNotFound, "the cursor " + path_ + " does not exist");
   const Bytes bytes = TRY(files_->read_all(path_, kBytesMax));
   if (std::string position = position_in({bytes.begin(), bytes.end()}); !position.empty()) return position;
@@ -33,8 +33,25 @@ Result<std::string> CursorFile::read() const {
                "the cursor " + path_ + " has no position; remove it, and give -since or -snapshot");
 }
 
-Status CursorFile::store(const std::string& position) const {
-  return files_->write_atomically(path_, as_bytes(position + "\n"));
+Result<std::string> CursorFile::read() {
+  was_moved_ = false;
+  last_stored_.clear();
+  return last_read_ = TRY(position());
+}
+
+Status CursorFile::store(const std::string& position) {
+  TRY(files_->write_atomically(path_, as_bytes(position + "\n")));
+  last_stored_ = position;
+  return {};
+}
+
+// A return to the position that was read is no move: a replica undoes each change of a replicated file in that way.
+Status CursorFile::check_unmoved() {
+  if (heeds_others_ && !was_moved_) {
+    const Result<std::string> now = position();
+    was_moved_ = now.ok() && now.value() != last_read_ && now.value() != last_stored_;
+  }
+  return was_moved_ ? Error(ErrorCode::kCancelled, "another sender has moved the cursor " + path_) : Status();
 }
 
 }  // namespace litefs::following

@@ -20,14 +20,26 @@ class CursorFile {
   // Locks PATH.lock, because two commands with one cursor would move it past each other's events.
   Status lock();
   // kNotFound: there is no file. kCorrupt: it has no position.
-  Result<std::string> read() const;
+  Result<std::string> read();
   // A power cut leaves the former position or this one.
-  Status store(const std::string& position) const;
+  Status store(const std::string& position);
+
+  // The lock does not reach another container, whose sender moves a replicated copy of this file. After this call,
+  // check_unmoved() fails with kCancelled from such a move until the next read().
+  void heed_others() { heeds_others_ = true; }
+  Status check_unmoved();
+  bool was_moved() const { return was_moved_; }
 
  private:
+  Result<std::string> position() const;
+
   const std::string path_;
   const std::unique_ptr<FileSystem> files_ = posix_file_system();
   Descriptor lock_;
+  std::string last_read_;
+  std::string last_stored_;  // since that read
+  bool heeds_others_ = false;
+  bool was_moved_ = false;
 };
 
 }  // namespace litefs::following

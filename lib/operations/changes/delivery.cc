@@ -31,16 +31,21 @@ Status Delivery::spill() {
   return {};
 }
 
+Status Delivery::send(const Batch& batch) {
+  TRY(check_cursor());
+  return receiver_(batch);
+}
+
 Status Delivery::send_parts() {
   size_t sent = 0;
   uint64_t begin = 0;
   for (const uint64_t end : part_ends_) {
     Bytes part(end - begin);
     TRY(spilled_->read_exactly(std::exchange(begin, end), part));
-    TRY(receiver_({{reinterpret_cast<const char*>(part.data()), part.size()}, sent, open_events_}));
+    TRY(send({{reinterpret_cast<const char*>(part.data()), part.size()}, sent, open_events_}));
     sent += static_cast<size_t>(std::count(part.begin(), part.end(), '\n'));
   }
-  return receiver_({open_, sent, open_events_});
+  return send({open_, sent, open_events_});
 }
 
 Status Delivery::commit(const std::string& position) {
@@ -66,9 +71,10 @@ void Delivery::drop_open_transaction() {
 }
 
 Status Delivery::flush() {
-  if (!committed_.empty()) TRY(receiver_({committed_, 0, committed_events_}));
+  if (!committed_.empty()) TRY(send({committed_, 0, committed_events_}));
   committed_events_ = 0;
   committed_.clear();
+  TRY(check_cursor());
   if (cursor_ && !unstored_position_.empty()) TRY(cursor_->store(unstored_position_));
   unstored_position_.clear();
   flushed_at_ = std::chrono::steady_clock::now();

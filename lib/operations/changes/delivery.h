@@ -31,7 +31,7 @@ class Delivery {
   using Receiver = std::function<Status(const Batch&)>;
 
   // `cursor` may be null.
-  Delivery(Receiver receiver, BatchLimit limit, const CursorFile* cursor)
+  Delivery(Receiver receiver, BatchLimit limit, CursorFile* cursor)
       : receiver_(std::move(receiver)), limit_(limit), cursor_(cursor) {}
 
   Status add(std::string_view event);
@@ -46,11 +46,13 @@ class Delivery {
 
  private:
   Status spill();
+  Status send(const Batch& batch);
   Status send_parts();
+  Status check_cursor() { return cursor_ ? cursor_->check_unmoved() : Status(); }
 
   const Receiver receiver_;
   const BatchLimit limit_;
-  const CursorFile* const cursor_;
+  CursorFile* const cursor_;
   const std::unique_ptr<FileSystem> files_ = posix_file_system();
   std::string committed_;
   size_t committed_events_ = 0;

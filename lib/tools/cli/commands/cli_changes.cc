@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <future>
+#include <thread>
 
 #include "base/text.h"
 #include "operations/changes/feed_follower.h"
@@ -18,6 +19,9 @@ constexpr size_t kPostEvents = 100, kPostBytesPerEvent = 1000;
 constexpr std::chrono::milliseconds kRetryWithoutFollow{60'000};
 // Shorter than the stop-timeout of an application under if-primary.
 constexpr std::chrono::seconds kLastDeliveryMax{5};
+// Longer than a moved cursor takes to reach another container through the backup.
+constexpr std::chrono::seconds kCursorRest{5};
+constexpr std::chrono::milliseconds kCursorLookEvery{100};
 
 Result<following::FeedRequest> read_feed_request(CliCall& call) {
   if (call.words().size() != 1) return call.wrong("name one database");
@@ -47,7 +51,7 @@ Result<following::FeedRequest> read_feed_request(CliCall& call) {
 }
 
 // A missing cursor may have been lost, or be on the former primary. So it never means "from now on".
-Result<std::string> position_to_resume(const following::CursorFile& cursor, const following::FeedRequest& request,
+Result<std::string> position_to_resume(following::CursorFile& cursor, const following::FeedRequest& request,
                                        const following::Patience& patience) {
   Result<std::string> stored = cursor.read();
   if (stored.ok() || stored.error().code() != ErrorCode::kNotFound) return stored;
@@ -56,6 +60,30 @@ Result<std::string> position_to_resume(const following::CursorFile& cursor, cons
     return Error(ErrorCode::kNotFound, missing + "; say where to begin with -snapshot or -since POSITION");
   patience.warn(missing + "; beginning " + (request.since.empty() ? "with all rows" : "after " + request.since));
   return request.since;
+}
+
+// Two senders would post each commit twice, and the one that ends first can leave old rows as the receiver's last. So
+// the one that sees the other's cursor stands back, and then goes on from wherever that has stopped.
+Status wait_until_cursor_rests(following::CursorFile& cursor, following::FeedRequest& request,
+                               const std::function<Status()>& check_signal) {
+  for (auto moved_at = std::chrono::steady_clock::now(); std::chrono::steady_clock::now() < moved_at + kCursorRest;) {
+    if (!cursor.check_unmoved().ok()) {
+      request.since = TRY(cursor.read());
+      moved_at = std::chrono::steady_clock::now();
+    }
+    TRY(check_signal());
+    std::this_thread::sleep_for(kCursorLookEvery);
+  }
+  return {};
+}
+
+// Rows go on whether or not the node takes the report, as one of 0.4.0 does not.
+Result<following::ReportWebhook> webhook_reporter(CliCall& call) {
+  return following::ReportWebhook(
+      [node = TRY(call.node()), name = percent_encode(call.words()[0])](bool is_failing) mutable {
+        const std::string target = "/databases/" + name + "/changes?failing=" + (is_failing ? "true" : "false");
+        static_cast<void>(node.fetch("POST", target, {kPostTimeout}).ok());
+      });
 }
 
 Result<following::BatchLimit> read_batch_limit(CliCall& call) {
@@ -70,14 +98,8 @@ Result<following::Delivery::Receiver> choose_receiver(CliCall& call, following::
                                                       const following::Patience& patience) {
   const std::chrono::milliseconds timeout = TRY(call.duration("timeout", kPostTimeout));
   if (timeout.count() == 0) return call.wrong_value("-timeout must be above 0");
-  if (call.has("post")) {
-    // Rows go on whether or not the node takes the report, as one of 0.4.0 does not.
-    const auto report = [node = TRY(call.node()), name = percent_encode(call.words()[0])](bool is_failing) mutable {
-      const std::string target = "/databases/" + name + "/changes?failing=" + (is_failing ? "true" : "false");
-      static_cast<void>(node.fetch("POST", target, {kPostTimeout}).ok());
-    };
-    return following::webhook(call.value("post"), timeout, limit, patience, report);
-  }
+  if (call.has("post"))
+    return following::webhook(call.value("post"), timeout, limit, patience, TRY(webhook_reporter(call)));
   return following::Delivery::Receiver([&call](const following::Batch& batch) -> Status {
     if (!(call.out() << batch.lines << std::flush)) return Error(ErrorCode::kIo, "standard output cannot be written");
     // After a power cut, the cursor must not be ahead of an output file. Pipes and terminals have no sync.
@@ -110,27 +132,43 @@ Result<int> deliver_until_signal(const std::function<Status()>& work, std::atomi
   return ended.error();
 }
 
-}  // namespace
-
-Result<int> changes_command(CliCall& call) {
-  following::FeedRequest request = TRY(read_feed_request(call));
+Result<int> deliver_changes(CliCall& call, following::FeedRequest request) {
   const auto retry_for = request.ends_at_present ? kRetryWithoutFollow : std::chrono::milliseconds::max();
   std::atomic<bool> is_stopping = false;
-  const following::Patience patience{
-      [&](const std::string& what) { call.err() << "litefs: " + what + "\n"
-                                                << std::flush; },
-      [&] { return is_stopping ? Error(ErrorCode::kCancelled, "interrupted") : Status(); },
-      TRY(call.duration("retry-for", retry_for))};
   following::CursorFile cursor(call.value("cursor"));
+  const auto check_signal = [&] { return is_stopping ? Error(ErrorCode::kCancelled, "interrupted") : Status(); };
+  const auto warn = [&](const std::string& what) { call.err() << "litefs: " + what + "\n" << std::flush; };
+  const following::Patience patience{warn, [&] { return is_stopping ? check_signal() : cursor.check_unmoved(); },
+                                     TRY(call.duration("retry-for", retry_for))};
   const following::BatchLimit limit = TRY(read_batch_limit(call));
-  following::Delivery delivery(TRY(choose_receiver(call, limit, patience)), limit,
-                               call.has("cursor") ? &cursor : nullptr);
+  const following::Delivery::Receiver receiver = TRY(choose_receiver(call, limit, patience));
   NodeClient node = TRY(call.node());
   if (call.has("cursor")) {
     TRY(cursor.lock());
     request.since = TRY(position_to_resume(cursor, request, patience));
   }
-  return deliver_until_signal([&] { return following::follow_feed(node, request, delivery, patience); }, is_stopping);
+  if (call.has("post")) cursor.heed_others();
+  const auto follow = [&]() -> Status {
+    for (;;) {
+      following::Delivery delivery(receiver, limit, call.has("cursor") ? &cursor : nullptr);
+      Status ended = following::follow_feed(node, request, delivery, patience);
+      if (ended.ok() || !cursor.was_moved()) return ended;
+      warn("another sender has moved the cursor; this one goes on from there once it rests");
+      TRY(wait_until_cursor_rests(cursor, request, check_signal));
+    }
+  };
+  return deliver_until_signal(follow, is_stopping);
+}
+
+}  // namespace
+
+Result<int> changes_command(CliCall& call) {
+  Result<int> ended = deliver_changes(call, TRY(read_feed_request(call)));
+  // The sender runs in the background, where nobody sees it end. kBusy: another one has the cursor.
+  if (call.has("post") && !ended.ok() && ended.error().code() != ErrorCode::kBusy) {
+    if (const Result<following::ReportWebhook> report = webhook_reporter(call); report.ok()) report.value()(true);
+  }
+  return ended;
 }
 
 }  // namespace litefs
