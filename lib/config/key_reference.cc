@@ -70,8 +70,8 @@ constexpr KeyReference kKeyReferences[] = {
      "Whether other nodes may replicate through the port of `http.addr`. `false`, like `http.addr: none`, goes only "
      "with the leases `static` and `bucket`."},
     {"http.control", kNewKey, "all", "",
-     "Who may use `/import`, `/export`, `/promote`, `/handoff`, `/backup/sync` and `/tokens`: `all`, `local` (loopback "
-     "clients) or `none`."},
+     "Who may use the routes that control the node or give out its data, such as `/import`, `/export` and `/promote`: "
+     "`all`, `local` (loopback clients) or `none`."},
     {"exec", kLiteFsKey, "", "", "The application to run: a command, or a list of commands that run in order."},
     {"user", kNewKey, "", "",
      "The user that the node becomes when root starts it: `USER` or `USER:GROUP`, as names or numbers. An embedded "
