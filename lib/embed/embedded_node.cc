@@ -1,5 +1,6 @@
 #include "embed/embedded_node.h"
 
+#include "db/capture/foreign_writes.h"
 #include "db/capture/wal_capture.h"
 #include "embed/cancellation.h"
 #include "env/process.h"
@@ -57,6 +58,21 @@ bool EmbeddedNode::has_users() {
     if (files_.is_used(files.back())) return true;
   }
   return !processes_with_open(files).empty();
+}
+
+// A failure must not hold up the application's own commits. The housekeeper tries again, and logs it.
+void EmbeddedNode::catch_up() {
+  for (const std::shared_ptr<Database>& database : node_->store().open_ones())
+    static_cast<void>(database->foreign_writes().capture_bypassing().ok());
+}
+
+Status EmbeddedNode::catch_up_with(const std::string& name) {
+  if (name.empty()) {
+    catch_up();
+  } else if (const std::shared_ptr<Database> database = node_->store().find(name)) {
+    static_cast<void>(database->foreign_writes().capture_bypassing().ok());
+  }
+  return {};
 }
 
 EmbeddedNode::~EmbeddedNode() {

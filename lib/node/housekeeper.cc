@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "db/capture/foreign_writes.h"
 #include "db/capture/journal_capture.h"
 #include "db/files/retired_files.h"
 #include "db/kept/deleted_states.h"
@@ -17,6 +18,7 @@ constexpr int kSecondTicks = 4;
 // Each such checkpoint syncs three files: a database that is written every few seconds has none.
 constexpr int kQuietTicks = 10 * kSecondTicks;
 constexpr int kMountRemovalTicks = 5 * kSecondTicks;
+constexpr int64_t kBypassLookMs = 1000;
 constexpr size_t kRestLooks = 256;
 // A look at so many databases is followed by one more tick without a look. Otherwise a start, during which all count as
 // open, would grow with the square of their number.
@@ -106,6 +108,7 @@ void Housekeeper::tick() {
   }
   if (!store_.deleted_states().is_empty()) post_once("deleted states", [this] { store_.deleted_states().trim(); });
   if (!store_.retired_files().is_empty()) post_once("retired files", [this] { store_.retired_files().trim(); });
+  capture_bypassing_commits();
   trim_logs();
   trim_grown_logs();
   tell_of_limit();
@@ -152,6 +155,21 @@ void Housekeeper::capture_missed_end(const std::shared_ptr<Database>& database) 
   post_once("database " + database->name(), [this, database] {
     Status captured = database->journal().capture_missed_end();
     if (!captured.ok()) env_.log.warning("capture failed").kv("database", database->name()).error(captured.error());
+  });
+}
+
+void Housekeeper::capture_bypassing_commits() {
+  if (!options_.fuse_dir.empty() || options_.program.serve.is_on || !is_primary_()) return;
+  if (loop_.now_ms() < next_bypass_look_ms_) return;
+  next_bypass_look_ms_ = loop_.now_ms() + kBypassLookMs + static_cast<int64_t>(looked_at_);  // 1 ms for each database
+  post_once("bypassing commits", [this] {
+    for (const std::shared_ptr<Database>& database : store_.open_ones()) {
+      const Status captured = database->foreign_writes().capture_bypassing();
+      if (captured.ok() || captured.error().code() == ErrorCode::kBusy) continue;
+      bypass_failures_.line(LogLevel::kWarning, "capture failed", database->name(), "", env_.clock.wall_ms())
+          .kv("database", database->name())
+          .error(captured.error());
+    }
   });
 }
 

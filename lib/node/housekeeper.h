@@ -3,6 +3,7 @@
 //   open files    says when there are too many
 //   fences        starts databases that other processes had open when the node started, once those have ended
 //   missed ends   captures transactions whose end no front end has seen
+//   bypasses      captures the commits of programs that write an embedded primary's files without the VFS
 //   removals      records the deletion of databases whose files applications have removed past the node (removals.h)
 //   retention     trims the change logs and the deleted states
 //   checkpoints   bring what a replica's quiet databases have in their WAL into their files
@@ -60,6 +61,7 @@ class Housekeeper {
   void tell_of_limit();
   void start_if_fenced(const std::shared_ptr<Database>& database);
   void capture_missed_end(const std::shared_ptr<Database>& database);
+  void capture_bypassing_commits();
   uint64_t room_for_log(const DatabaseInfo& info);
   void trim_log(Database& database);
   void trim_logs();
@@ -79,12 +81,14 @@ class Housekeeper {
   Mutex mutex_;                                       // a leaf
   std::set<std::string> at_work_ GUARDED_BY(mutex_);  // what has been posted, and is not done
   Retention retention_ GUARDED_BY(mutex_);
+  RepeatLog bypass_failures_{env_.log};  // of one job at a time
 
   // On the loop's thread.
   std::unique_ptr<Timer> timer_;
   int64_t ticks_ = 0;
   size_t looked_at_ = 0;  // by the last tick
   size_t ticks_skipped_ = 0;
+  int64_t next_bypass_look_ms_ = 0;
   RepeatLog repeats_;
   std::optional<int64_t> last_trim_ms_;
 };

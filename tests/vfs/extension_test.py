@@ -6,6 +6,7 @@ LITEFS_EXTENSION names the extension. Ends with 77 where Python's sqlite3 cannot
 import contextlib
 import fcntl
 import http.client
+import itertools
 import json
 import os
 import shutil
@@ -96,13 +97,13 @@ class Case(unittest.TestCase):
         self.first.configure(http={"addr": address}, lease={"advertise-url": f"http://{address}"}).write_config()
         return primary, self.program(embedded_node(self.top, "second", self.first)).load()
 
-
-class BackupTest(Case):
     def stored_position(self, owner, name):
         with contextlib.closing(http.client.HTTPConnection(address_of(owner.node))) as connection:
             connection.request("GET", "/backup?name=" + name)
             return json.load(connection.getresponse())["stored_position"]
 
+
+class BackupTest(Case):
     def test_the_owner_and_its_client_wait_until_their_commits_are_stored(self):
         store = self.top / "store"
         self.first.configure(backup={"url": f"file://{store}", "interval": "1h"}).write_config()
@@ -231,6 +232,7 @@ class BypassTest(Case):
         self.primary.open()
         for statement in (f"PRAGMA journal_mode={mode}", "CREATE TABLE t(x)", "CREATE TABLE u(x)"):
             self.primary.sql(statement)
+        self.begun = self.primary.value("SELECT litefs_txid()")
         return self.primary
 
     def bypass(self, script):
@@ -244,6 +246,68 @@ class BypassTest(Case):
         self.assertEqual(self.replica.sql(self.ROWS), self.primary.sql(self.ROWS, "d"))
         self.assertEqual(self.replica.value("PRAGMA integrity_check"), "ok")
 
+    def assert_replica_follows(self, *scripts):
+        """While the application does nothing."""
+        self.replica.open().sql(f"SELECT litefs_wait({self.begun}, 4000000)")
+        for script in scripts:
+            self.bypass(script)
+            with contextlib.closing(self.first.connect("app.db")) as plain:
+                rows = [list(plain.execute(self.ROWS).fetchone())]
+            until(lambda: self.replica.sql(self.ROWS) == rows)
+        self.assert_replica_has_all()
+
+    def test_beside_an_idle_application(self):
+        self.begin()
+        self.assert_replica_follows(self.SMALL, self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)",
+                                    self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)", self.LARGE * 3)
+
+    def test_beside_an_idle_application_with_a_rollback_journal(self):
+        self.begin("DELETE")
+        self.assert_replica_follows(self.SMALL, self.LARGE)
+
+    def test_while_the_application_has_no_connection(self):
+        self.begin().do("close", "c")
+        self.assert_replica_follows(self.SMALL, self.LARGE)
+
+    def test_by_a_program_that_closes_last(self):
+        self.begin()
+        with contextlib.closing(self.first.connect("app.db")) as plain:
+            plain.executescript(self.SMALL)
+            self.primary.do("close", "c")
+            plain.executescript(self.SMALL)
+        self.assert_replica_follows("", self.SMALL)
+
+    def test_a_truncation_after_the_applications_own_checkpoint(self):
+        self.begin().sql("PRAGMA wal_checkpoint")
+        self.bypass(self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)")
+        self.assert_replica_has_all()
+
+    def test_a_truncation_after_a_partial_checkpoint(self):
+        self.begin().open("reader").sql("BEGIN", "reader")
+        self.primary.sql(self.ROWS, "reader")
+        self.primary.sql("INSERT INTO t VALUES(1)")
+        self.primary.sql("PRAGMA wal_checkpoint")
+        self.primary.sql("COMMIT", "reader")
+        self.bypass(self.SMALL + "PRAGMA wal_checkpoint(TRUNCATE)")
+        self.assert_replica_has_all()
+
+    def test_before_a_sync_of_the_backup(self):
+        self.first.configure(backup={"url": f"file://{self.top}/store", "interval": "1h"}).write_config()
+        self.begin("DELETE")
+        self.bypass(self.SMALL)
+        self.primary.sql("SELECT litefs_backup_sync()")
+        self.assertGreater(int(self.stored_position(self.primary, "app.db")[:16], 16), self.begun)
+
+    def test_the_applications_own_checkpoints_are_none(self):
+        self.first.configure(backup={"url": f"file://{self.top}/store", "interval": "1h"}).write_config()
+        self.begin()
+        client = self.program().load().open()
+        for writer, mode in itertools.product((self.primary, client), ("PASSIVE", "TRUNCATE", "RESTART", "PASSIVE")):
+            for statement in ("INSERT INTO t VALUES(1)", f"PRAGMA wal_checkpoint({mode})"):
+                writer.sql(statement)
+                writer.sql("SELECT litefs_backup_sync()")  # looks for a bypass
+        self.assertNotIn("comparing all pages", self.first.log.read_text())
+
     def test_with_a_rollback_journal(self):
         self.begin("DELETE")
         self.bypass(self.SMALL)
@@ -251,10 +315,11 @@ class BypassTest(Case):
 
     def test_before_a_rollback(self):
         self.begin("DELETE")
-        self.bypass(self.SMALL)
-        for statement in ("BEGIN", "INSERT INTO t VALUES(0)", "ROLLBACK"):
-            self.primary.sql(statement)
-        self.assert_replica_has_all()
+        for value in ("0", "randomblob(9000000)"):  # the second one spills into the file
+            self.bypass(self.SMALL)
+            for statement in ("BEGIN", f"INSERT INTO t VALUES({value})", "ROLLBACK"):
+                self.primary.sql(statement)
+            self.assert_replica_has_all()
 
     def test_between_the_applications_truncations_of_the_wal(self):
         self.begin().sql("PRAGMA wal_checkpoint(TRUNCATE)")
@@ -302,6 +367,16 @@ class BypassTest(Case):
         self.primary.sql("INSERT INTO t VALUES(1)")
         self.replica.open().sql(f"SELECT litefs_wait({self.primary.value('SELECT litefs_txid()')}, 4000000)")
         self.assertEqual(self.replica.sql(self.ROWS), [[1, 1, 1]])
+
+    def test_a_commit_in_an_unsound_file_is_reported(self):
+        self.begin()
+        for statement in ("CREATE INDEX i ON t(x) WHERE x > 5", "INSERT INTO t VALUES(1)", "PRAGMA writable_schema=1",
+                          "UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t(x)' WHERE name = 'i'"):
+            self.primary.sql(statement)
+        self.primary.do("close", "c")
+        self.bypass(self.SMALL)
+        self.primary.open().sql("INSERT INTO u VALUES(2)")
+        self.assertIn("has changed without the VFS and is not sound", self.first.log.read_text())
 
     def test_an_emptied_file_is_no_commit(self):
         self.begin().sql("INSERT INTO u VALUES(1)")

@@ -47,9 +47,15 @@ Status CaptureGate::before_resize(FileKind kind, uint64_t size_bytes) {
 void CaptureGate::resized(FileKind kind, uint64_t size_bytes) {
   if (kind == FileKind::kJournal && size_bytes == 0) journal_.truncated();
   if (kind == FileKind::kDatabase && env_.sharing.may_be_bypassed) {
-    // A rollback journal's commit shrinks the file last, which would look like a write that has bypassed the VFS.
+    // A complete checkpoint ends with a truncation, and so may a rollback journal's commit. Any later change of the
+    // file has bypassed the VFS.
     CaptureLock lock(state_.mutex);
-    if (state_.life.is(Life::kPrimary) && journal_.is_idle() && files_.in_rollback_mode()) files_.note_at_rest(false);
+    if (!state_.life.is(Life::kPrimary)) return;
+    if (files_.in_wal_mode()) {
+      foreign_.note_checkpointed_file();
+    } else if (journal_.is_idle() && files_.in_rollback_mode()) {
+      files_.note_at_rest(false);
+    }
   }
   // Where it cannot be made, SQLite makes one that is slower, or says why not.
   if (kind == FileKind::kShm) static_cast<void>(begin_index(paths_, env_.files, size_bytes).ok());
@@ -169,6 +175,7 @@ Status CaptureGate::before_database_resize(uint64_t size_bytes) {
   TRY(wal_.drain(true));
   TRY(wal_.compare_unchained(size_bytes));
   CaptureLock lock(state_.mutex);
+  wal_.note_checkpoint();  // only a complete one truncates the file
   return wal_.backfill().before_truncation(size_bytes);
 }
 
@@ -240,7 +247,7 @@ void CaptureGate::wal_unlinked() {
     const Result<FileInfo> followed = files_.tail.wal()->info();
     if (followed.ok() && followed.value().links > 0) return;
   }
-  const bool past_wal = foreign_.was_written_past_wal() || foreign_.was_bypassed();
+  const bool past_wal = foreign_.was_bypassed() || foreign_.was_written_past_wal();
   files_.tail.forget();
   files_.tail.set_anchor(WalAnchor());
   state_.move_anchor(WalAnchor());

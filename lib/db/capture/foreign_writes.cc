@@ -14,6 +14,7 @@
 // All that is for a mount: elsewhere the applications lock the real files, whatever their names. But the VFS can be
 // bypassed, as by the sqlite3 shell. Such a program's frames are captured as any others. What its checkpoints and
 // journals have put into the file is found by the file's time, or by a WAL that ends without a checkpoint of the VFS.
+// The node looks before a connection builds on the file, before it confirms anything, and every second or so.
 #include "db/capture/foreign_writes.h"
 
 #include "env/directory_tree.h"
@@ -27,6 +28,8 @@ namespace {
 constexpr int64_t kSettlesNs = 50'000'000;
 // The mount tells of an unlinking by an application within a moment.
 constexpr int64_t kToldMs = 2000;
+// Two writes that are so far apart give a file different times, on any file system.
+constexpr int64_t kFileTimeStepMs = 2000;
 constexpr const char* kRemoved =
     "-wal was removed or replaced below the data directory while in use: close all connections, or what they commit "
     "from here on and what new ones do will overwrite each other";
@@ -292,12 +295,25 @@ bool ForeignWrites::written_unjournaled() {
 
 bool ForeignWrites::was_bypassed() {
   if (!env_.sharing.may_be_bypassed) return false;
-  return wal_.has_commits_since_checkpoint() || (state_.control().clean_mtime_ns != 0 && !files_.at_rest_as_noted());
+  if (wal_.has_commits_since_checkpoint()) return true;
+  return state_.control().clean_mtime_ns != 0 ? !files_.at_rest_as_noted() : has_left_trace();
+}
+
+bool ForeignWrites::has_left_trace() {
+  if (!trace_) return false;
+  const Result<FileInfo> file = files_.open();
+  return file.ok() && (file.value().mtime_ns != trace_->mtime_ns || file.value().size_bytes != trace_->size_bytes);
+}
+
+void ForeignWrites::note_checkpointed_file() {
+  if (trace_) return;  // the checkpoint has found the file changed already
+  if (const Result<FileInfo> file = files_.open(); file.ok())
+    trace_ = FileTrace{.mtime_ns = file.value().mtime_ns, .size_bytes = file.value().size_bytes};
 }
 
 void ForeignWrites::note_vfs_checkpoint() {
   if (!env_.sharing.may_be_bypassed) return;
-  wal_.note_checkpoint();
+  if (state_.control().clean_mtime_ns != 0 || !has_left_trace()) trace_.reset();
   if (state_.control().clean_mtime_ns != 0 && holds_file() && files_.at_rest_as_noted()) forget_file_time();
 }
 
@@ -320,23 +336,40 @@ bool ForeignWrites::is_sound() {
   if (!file.ok()) return false;
   if (unsound_ && unsound_->mtime_ns == file.value().mtime_ns && unsound_->size_bytes == file.value().size_bytes)
     return false;
+  const bool is_settled = env_.clock.wall_ms() - file.value().mtime_ns / 1'000'000 > kFileTimeStepMs;
   const Result<std::optional<DatabaseHeader>> header = header_if_whole(*files_.file);
   if (header.ok() && header.value()) {
     const auto read = [this](Pgno pgno, MutableByteView page)
                           NO_THREAD_SAFETY_ANALYSIS { return files_.read_file_page(pgno, page); };
     const Result<TreeState> trees =
         check_trees(header.value()->page_size, header.value()->effective_size(file.value().size_bytes), read);
-    if (trees.ok() && trees.value() != TreeState::kDamaged) return true;
+    if (!trees.ok() || trees.value() != TreeState::kDamaged) return trees.ok();
   }
+  if (!is_settled) return false;  // a writer may be at work
   unsound_ = file.value();
+  report_unsound();
   return false;
+}
+
+void ForeignWrites::report_unsound() {
+  // Beside a hot journal, or a WAL that only another program has open, the file alone need not be sound.
+  const Result<bool> is_hot = files_.journal_is_hot_now();
+  const Result<FileInfo> wal = env_.files.info(paths_.wal());
+  const bool has_other_wal = wal.ok() && wal.value().size_bytes != 0 && !files_.tail.has_followed(wal.value());
+  if (is_hot.ok() && !is_hot.value() && !has_other_wal && state_.status.info().damage.empty())
+    state_.status.set_damage("its file has changed without the VFS and is not sound, so replicas may lack that change");
 }
 
 Status ForeignWrites::capture_before_wal_opens() {
   CaptureLock lock(state_.mutex);
   if (!state_.life.is(Life::kPrimary)) return {};
   TRY(state_.usable());
-  if (!recorder_.has_prepared() && written_unjournaled()) TRY(capture_unjournaled_locked());
+  if (recorder_.has_prepared()) return {};
+  if (written_unjournaled()) {
+    TRY(capture_unjournaled_locked());
+  } else if (!files_.in_wal_mode() && state_.current().size_pages != 0 && was_bypassed() && holds_file()) {
+    if (!is_sound()) report_unsound();
+  }
   return {};
 }
 
@@ -345,11 +378,45 @@ Status ForeignWrites::capture_before_wal_restarts() {
   if (!state_.life.is(Life::kPrimary) || recorder_.has_prepared()) return {};
   TRY(state_.usable());
   TRY(wal_.drain_locked(true));
-  if (!holds_file() || !was_bypassed() || !is_sound()) return {};
+  if (!holds_file() || !was_bypassed()) return {};
+  if (!is_sound()) {
+    report_unsound();
+    return {};
+  }
   TRY(compare_past_wal());
   wal_.note_checkpoint();
   forget_file_time();
   return {};
+}
+
+// Frames in a WAL are captured here; the answer is about the file.
+Result<ForeignWrites::Bypass> ForeignWrites::look_for_bypass() {
+  CaptureLock lock(state_.mutex);
+  if (!state_.life.is(Life::kPrimary) || recorder_.has_prepared() || !state_.usable().ok()) return Bypass::kNone;
+  TRY(wal_.drain_locked(false));
+  const std::optional<WalTail::Index> index = TRY(files_.tail.index());
+  if (index && index->checkpointed.backfilled != index->header.max_frame) return Bypass::kNone;
+  if (noted_ns_ == 0 && !was_bypassed()) {
+    if (index) note_checkpointed_file();  // a client does not tell when its checkpoint has ended
+    return Bypass::kNone;
+  }
+  if (!holds_file() || journal_.is_active()) return Bypass::kNone;
+  const Result<FileInfo> wal = env_.files.info(paths_.wal());
+  if (!wal.ok()) return wal.error().code() == ErrorCode::kNotFound ? Result<Bypass>(Bypass::kWithoutWal) : wal.error();
+  // Beside a WAL that only the other program has open, the file may be half checkpointed.
+  if (!index || !files_.tail.has_followed(wal.value())) return Bypass::kNone;
+  return was_bypassed() && is_sound() ? Bypass::kBesideWal : Bypass::kNone;
+}
+
+Status ForeignWrites::capture_bypassing() {
+  if (!env_.sharing.may_be_bypassed) return {};
+  const Bypass bypass = TRY(look_for_bypass());
+  if (bypass == Bypass::kNone) return {};
+  if (bypass == Bypass::kWithoutWal) return capture_unless_busy();
+  const std::unique_ptr<LockClient> locks = TRY(env_.lock_provider.open(paths_.name()));
+  const HeldLock shared = TRY(take_shared(*locks));
+  const WalWriteLocks alone = TRY(lock_out_wal_writers(*locks));
+  return TRY(look_for_bypass()) == Bypass::kBesideWal ? capture_before_wal_restarts() : Status();
 }
 
 Result<bool> ForeignWrites::capture_unjournaled() {
@@ -380,6 +447,7 @@ Result<bool> ForeignWrites::capture_unjournaled_locked() {
   recorder_.begin();
   TRY(recorder_.forget_failed(journal_.capture_whole_file()));
   wal_.note_checkpoint();
+  if (env_.sharing.may_be_bypassed) trace_.reset();
   // A process that has a WAL elsewhere may have gone on writing: then the file is looked at again.
   ControlState state = state_.control();
   if (compared.ok() && state.clean_mtime_ns != compared.value().mtime_ns) {

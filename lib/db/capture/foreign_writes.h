@@ -48,6 +48,8 @@ class ForeignWrites {
   // the WAL, and a writer that finds all of the WAL in the file.
   Status capture_before_wal_opens();
   Status capture_before_wal_restarts();
+  // Captures what programs without the VFS have committed. Takes locks as capture() does; kBusy: a writer is at work.
+  Status capture_bypassing();
 
   // A comparison that began at `before` has ended: what it has recorded, if anything, is an outside change.
   void note_outside_change(const Position& before) REQUIRES(capture_mutex);
@@ -79,6 +81,8 @@ class ForeignWrites {
   bool was_bypassed() REQUIRES(capture_mutex);
   // A checkpoint of the VFS is about to write the file, and all frames are captured.
   void note_vfs_checkpoint() REQUIRES(capture_mutex);
+  // Such a checkpoint has moved the whole WAL, and writes the file no more.
+  void note_checkpointed_file() REQUIRES(capture_mutex);
 
   // Whether nothing is left to be captured, as far as is known.
   bool is_idle() REQUIRES(capture_mutex) { return noted_ns_ == 0 && !past_wal_hidden_; }
@@ -92,6 +96,9 @@ class ForeignWrites {
     WalTail::Checkpointed wal{};
   };
   enum class PastWal { kNo, kYes, kPerhaps };  // the last: if no checkpoint is under way
+  enum class Bypass { kNone, kWithoutWal, kBesideWal };
+  Result<Bypass> look_for_bypass();
+  bool has_left_trace() REQUIRES(capture_mutex);
   Result<bool> says_size(uint64_t size_bytes) REQUIRES(capture_mutex);
   Result<bool> capture_unjournaled();
   Result<bool> capture_unjournaled_locked() REQUIRES(capture_mutex);
@@ -100,6 +107,7 @@ class ForeignWrites {
   void forget_file_time() REQUIRES(capture_mutex);
   bool holds_file() REQUIRES(capture_mutex);
   bool is_sound() REQUIRES(capture_mutex);
+  void report_unsound() REQUIRES(capture_mutex);
   void say_past_wal();
   Result<Pgno> size_for_readers(const FileInfo& file) REQUIRES(capture_mutex);
 

@@ -254,6 +254,12 @@ Status JournalCapture::before_database_write(uint64_t offset_bytes, ByteView dat
     if (offset_bytes == 0 && !DatabaseHeader::parse(data).ok()) {
       return unreadable_header(paths_.name());
     }
+    // At the end a rollback that has written the first page looks like the commit that has raised the counter.
+    if (env_.sharing.may_be_bypassed && write_set_.seen().empty() && state_.control().change_counter != 0) {
+      const Result<std::optional<DatabaseHeader>> header = files_.read_file_header();
+      if (header.ok() && header.value() && header.value()->change_counter != state_.control().change_counter)
+        compare_all_ = true;
+    }
     write_set_.note_write(offset_bytes, data.size());
     return {};
   }
