@@ -226,8 +226,8 @@ Status ReplicaFiles::keep_stray_file() {
 }
 
 Status ReplicaFiles::stop_connections(OutgoingFile& outgoing) {
-  // Between the two a writer that waits for the lock would commit, and a last close would go on to remove the next WAL.
-  if (!env_.sharing.uses_real_files) end_writer();
+  // Without the node's locks a waiting writer would commit, a reader that meets a half-written header would rebuild the
+  // index over the poison, and a last close would go on to remove the next WAL.
   TRY(outgoing.poison());
   end_writer();
   files_.file.reset();  // else its blocks stay, and it counts as open
