@@ -1,6 +1,8 @@
 #include "tools/cli/commands/cli_run.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -37,11 +39,18 @@ void tell_step(CliCall& call, const std::string& step) {
   if (call.has("v")) call.err() << "litefs: " << step << std::endl;
 }
 
+// A replica shows -pos only once it has caught up. -lock comes with the database, but any file may have that name.
+bool is_on_mount(const std::string& database) {
+  struct statfs volume = {};
+  return access((database + "-pos").c_str(), F_OK) == 0 ||
+         (statfs((database + "-lock").c_str(), &volume) == 0 && volume.f_type == FUSE_SUPER_MAGIC);
+}
+
 // The primary writes without the lock, as in LiteFS. This process keeps the descriptor that holds it.
 Status take_halt_lock(CliCall& call) {
   const std::string database = call.value("with-halt-lock-on");
   find_own_node(nullptr);
-  const bool is_mounted = access((database + "-pos").c_str(), F_OK) == 0;
+  const bool is_mounted = is_on_mount(database);
   const Descriptor file(is_mounted ? -1 : open(database.c_str(), O_RDWR | O_CLOEXEC));
   if (!is_mounted && !file.valid()) {
     return Error(ErrorCode::kNotFound, "-with-halt-lock-on takes the path of a database that exists, and " + database +
