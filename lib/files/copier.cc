@@ -61,7 +61,7 @@ Result<std::optional<Copier::Copy>> Copier::copy(Round& round, const std::string
   const int64_t changed_ns = std::max(stamp->ctime_ns, change.since_file_ns);
   if (stamp->kind() == FileEntry::Kind::kFile) {
     std::optional<Copy> copy = TRY(copy_file(round, path, change, *stamp));
-    if (copy) copy->changed_ns = changed_ns;
+    if (copy && copy->entry) copy->changed_ns = changed_ns;  // a database does not date the round
     return copy;
   }
   // Also in a directory that is refused, later changes must be heard of.

@@ -96,6 +96,21 @@ class Restores(FilesCase):
         self.succeeds(node, "files", "restore", "-time", moment, "upload", self.top / "upload")
         self.assertEqual((self.top / "upload").read_text(), "1")
 
+    def test_a_new_database_gives_no_later_move_to_a_moment(self):
+        node, _, _ = self.history(shares=True)
+        (node.files / "tenant").mkdir()
+        (node.files / "tenant/app.db").touch()
+        (node.files / "tenant/logo").write_text("1")
+        until(lambda: "logo" in node.litefs("files", "list", "tenant").stdout)  # a sync would copy the empty file
+        with contextlib.closing(sqlite3.connect(node.files / "tenant/app.db", isolation_level=None)) as db:
+            db.execute(WAL), db.execute(CREATE)
+        until(lambda: node.position("tenant/app.db"))
+        moment = now()
+        (node.files / "tenant").rename(node.files / "moved")
+        sync(node)
+        self.succeeds(node, "files", "restore", "-time", moment, "tenant/logo", self.top / "logo")
+        self.assertEqual((self.top / "logo").read_text(), "1")
+
     def test_all_into_a_directory(self):
         node, moment, first = self.history(shares=True)
         with contextlib.closing(sqlite3.connect(node.files / "app.db", isolation_level=None)) as db:
