@@ -39,6 +39,7 @@ class LoopProxy final : public Proxy {
   bool admits(HttpExchange& exchange);
   void handle(const HttpExchangePtr& exchange, Passage::From from);
   void answer_health(const HttpExchangePtr& exchange);
+  bool misses_primary_for_long();
   std::string why_unhealthy(bool application_listens);
   void enter(ProxyStage stage);
   void watch_drain();
@@ -56,6 +57,7 @@ class LoopProxy final : public Proxy {
   std::unique_ptr<Timer> stop_timer_;
   std::optional<ApplicationProbe> probe_;
   int64_t crash_loop_until_ms_ = 0;
+  std::optional<int64_t> misses_primary_since_ms_;  // by the health checks
   int64_t drain_until_ms_ = 0;
   bool is_ending_ = false;
   ProxyStage asked_stage_ = ProxyStage::kServing;  // the owner's thread's
@@ -184,7 +186,19 @@ void LoopProxy::answer_health(const HttpExchangePtr& exchange) {
   });
 }
 
+// With the lease in a bucket such a standby has no lag, as it follows the backup. During a failover it must stay
+// healthy, to hold the requests.
+bool LoopProxy::misses_primary_for_long() {
+  if (!node_.options().lease.is_in_bucket() || node_.role() != NodeRole::kReplica || node_.reaches_primary()) {
+    misses_primary_since_ms_.reset();
+    return false;
+  }
+  if (!misses_primary_since_ms_) misses_primary_since_ms_ = loop_->now_ms();
+  return loop_->now_ms() - *misses_primary_since_ms_ > 2 * node_.options().lease.coordinator.ttl_ms;
+}
+
 std::string LoopProxy::why_unhealthy(bool application_listens) {
+  const bool is_cut_off = misses_primary_for_long();
   if (parts_->stage != ProxyStage::kServing) return "Stopping";
   if (const std::optional<DiskTrouble> disk = node_.disk().trouble()) return std::string("Disk is ") + disk->name();
   if (parts_->positions.has_stopped_database()) return "Database stopped";
@@ -192,7 +206,7 @@ std::string LoopProxy::why_unhealthy(bool application_listens) {
   if (lags) return "Replication lag exceeded";
   if (node_.application().is_unhealthy) return "Application unhealthy";
   if (!check_ready(node_).ok() || node_.requests().is_joining()) return "Node not ready";
-  if (options_.standby && node_.role() != NodeRole::kPrimary) return "";
+  if (options_.standby && node_.role() != NodeRole::kPrimary) return is_cut_off ? "Primary unreachable" : "";
   if (loop_->now_ms() < crash_loop_until_ms_) return "Application keeps crashing";
   return application_listens ? "" : "Application not listening";
 }

@@ -11,7 +11,7 @@ from container import ContainerCase
 from support.backed_up import BackupCase
 from support.case import main
 from support.cluster import primary_of
-from support.node import CREATE, ROWS, WAL, insert, until
+from support.node import CREATE, ROWS, WAL, insert, new_port, until
 from support.proxied import APPS, ProxyCase, ask
 
 GOES_ON = "goes on without its lease"
@@ -278,6 +278,14 @@ class Standby(OutageCase, ProxyCase):
         self.assertEqual(ask(standby, "/3", "POST").text, "[1, 3]\n")
         self.assertEqual((self.top / "starts").read_text(), "\n")
         self.assert_stored(active, [1, 3])
+
+    def test_a_standby_that_reaches_only_the_store_is_unhealthy(self):
+        active = self.member("backup").configure(lease={"advertise-url": f"http://127.0.0.1:{new_port()}"}).start()
+        active.write("app.db", WAL, CREATE)
+        standby = self.member("backup").start(wait=False)
+        standby.until_rows([])
+        until(lambda: ask(standby, "/litefs/health").text == "Primary unreachable\n")
+        self.assertEqual(ask(active, "/litefs/health").status, 200)
 
     def confirming_pair(self):
         """The store is away, and lacks the confirmed row 2."""

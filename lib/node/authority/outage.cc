@@ -21,7 +21,8 @@ std::string objection_of_disk(const Evidence& evidence) {
   const wire::Welcome& self = *evidence.self.answer;
   const Roster& roster = evidence.lease.roster;
   const bool is_last = self.epoch != Epoch() ? self.seen == self.epoch : evidence.disk.was_last_holder;
-  if (!is_last || self.seen_of != self.node || roster.primary != self.node) return "it is not the last primary";
+  if (self.seen_of != self.node || roster.primary != self.node) return "it is not the last primary";
+  if (!is_last) return roster.stays_ms != 0 ? "its term has ended" : "it is not the last primary";
   if (self.epoch != Epoch()) return "";
   if (evidence.self.holdings != Holdings::kHistory) return "it has no data";
   for (const wire::DatabaseHeld& held : evidence.self.databases) {
