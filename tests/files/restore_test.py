@@ -295,7 +295,7 @@ class DormantDatabases(FilesCase):
 
     def test_an_erased_one_does_not_come_back(self):
         primary, moment = self.begin()
-        until(lambda: primary.litefs("erase", "-force", "gone/removed.db").returncode == 0)
+        until(lambda: primary.litefs("erase", "-force", "-skip", ARCHIVE, "gone/removed.db").returncode == 0)
         self.assertEqual(self.try_restore("gone/removed.db", "-time", moment)[0].returncode, 1)
 
     def test_one_has_the_commits_of_its_stored_wal(self):
