@@ -309,6 +309,33 @@ class DormantDatabases(FilesCase):
         self.assertEqual(node.names(), [ARCHIVE])
         self.assertEqual(self.rows_in(self.restore("a.db")), [1, 2])
 
+    def alone(self, *statements):
+        """Returns a node that has stored the private file tenants/a.db, the file's path, and a moment after that."""
+        node = self.until_ready(self.with_files(self.backed_up_node(), shares=True).start())
+        path = node.files / "tenants/a.db"
+        command("install", "-D", "-m", "600", self.plain_file(CREATE, insert(1), *statements), path)
+        sync(node)
+        return node, path, now()
+
+    def test_one_that_is_still_a_file_is_replaced_only_by_force(self):
+        node, path, moment = self.alone()
+        shutil.copytree(self.store, self.top / "other")
+        path.write_bytes(present := self.plain_file(CREATE, insert(2)).read_bytes())
+        words = ("restore", "-time", moment, "-into-cluster", "tenants/a.db")
+        for store in (), ("-from", f"file://{self.top}/other"):
+            for way in (), ("-url", node.url):
+                self.assertIn("could not be undone", node.litefs(*words, *store, *way).stderr)
+                self.assertEqual(path.read_bytes(), present)
+        self.assertNotIn("litefs delete", node.output(*words, "-force"))
+        self.assertEqual(self.rows_in(path), [1])
+
+    def test_one_that_was_removed_needs_no_force_from_another_machine(self):
+        node, path, moment = self.alone()
+        path.unlink()
+        said = node.output("restore", "-url", node.url, "-time", moment, "-into-cluster", "tenants/a.db")
+        self.assertIn("litefs delete", said)
+        self.assertEqual(self.rows_in(path), [1])
+
 
 class Cursors(FilesCase):
     def setUp(self):

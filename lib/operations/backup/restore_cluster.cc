@@ -5,12 +5,14 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <sstream>
 
 #include "backup/bootstrap/local_data.h"
 #include "base/file_choice.h"
 #include "base/mutex.h"
 #include "base/text.h"
+#include "base/text_table.h"
 #include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 #include "operations/backup/node_backup.h"
@@ -70,6 +72,7 @@ class ClusterRestore {
     FetchedStates fetched = TRY(fetch_states(*session_, before_deletion(request_.restore), take));
     report_ = std::move(fetched.report);
     const std::vector<RestoredDatabase> staged = std::exchange(report_.restored, {});
+    TRY(find_present_files(staged));
     for (size_t i = 0; i < staged.size(); ++i) {
       const Status imported = is_interrupted_ ? Error(ErrorCode::kCancelled, "interrupted")
                                               : import_one(staged_path(fetched.numbers[i]), staged[i]);
@@ -125,6 +128,38 @@ class ClusterRestore {
                                             synced.error().message() +
                                             ". Nothing was changed; -force goes on. 'litefs export' saves a database "
                                             "that is neither stopped nor damaged");
+  }
+
+  // For a name that is no database of the node. Of another machine's files, only its store tells.
+  Result<bool> may_be_file(const std::string& name) {
+    if (!context_.node.is_remote()) {
+      const Result<FileInfo> file = files_.info(database_path(context_.node.data_dir(), name));
+      return file.ok() ? file.value().size_bytes != 0 : file.error().code() != ErrorCode::kNotFound;
+    }
+    if (TRY(live_positions(context_.node, kArchiveName)).empty()) return false;
+    if (!is_present_stored_ || node_store_ != request_.restore.backup.url) return true;
+    bool is_absent = false;
+    TRY(session_->run("looking among the present files", [&](const RestoreProgress& progress) {
+      const Result<std::shared_ptr<PastDatabase>> state = session_->open_state(name, {}, progress);
+      is_absent = !state.ok() && state.error().code() == ErrorCode::kNotFound;
+      return Status();
+    }));
+    return !is_absent;
+  }
+
+  // Such a file has no position to go back to, and the import makes a database of it.
+  Status find_present_files(const std::vector<RestoredDatabase>& staged) {
+    const std::map<std::string, Position> live = TRY(live_positions(context_.node, request_.restore.name));
+    for (const RestoredDatabase& db : staged) {
+      if (live.contains(db.name) || !TRY(may_be_file(db.name))) continue;
+      present_files_.insert(db.name);
+      if (request_.restore.force) continue;
+      return Error(ErrorCode::kExists,
+                   printable(db.name) + (context_.node.is_remote() ? " may be" : " is") +
+                       " a file that has not become a database, so the restore could not be undone. Nothing was "
+                       "changed; -force replaces it. 'litefs files restore' fetches a version of a stored file");
+    }
+    return {};
   }
 
   std::string staged_path(size_t number) const { return directory_ + "/" + std::to_string(number) + ".db"; }
@@ -248,6 +283,7 @@ class ClusterRestore {
       const std::string name = (db.name.starts_with('-') ? " -- " : " ") + shell_word(db.name);
       const auto before = before_.find(db.name);
       if (before == before_.end()) {
+        if (present_files_.contains(db.name)) continue;
         db.undo = context_.node.is_remote() ? "litefs delete" + name + "  # on the primary"
                                             : "litefs delete" + request_.node_flags + name;
       } else if (is_present_stored_) {
@@ -288,6 +324,7 @@ class ClusterRestore {
   SharedDirectory databases_dir_;           // where applications open them; empty: it is out of reach
   std::map<std::string, Position> live_;    // when the command began
   std::map<std::string, Position> before_;  // just before their import
+  std::set<std::string> present_files_;     // that were no databases, and that -force has replaced
   bool is_present_stored_ = false;
   bool are_files_on_their_way_ = false;
   bool is_interrupted_ = false;
