@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/stored_format.h"
+#include "db/files/new_database.h"
 #include "sql/sqlite_api.h"
 #include "tls/crypto.h"
 
@@ -259,17 +260,13 @@ Result<std::set<std::string>> Archive::changed_since(int64_t number) {
   return paths;
 }
 
-// The databases may have lain above or below the top directory, so either name may be the end of the other.
 Result<std::string> Archive::trace_of(const std::string& database) {
   const std::string name = "/" + database, last = name.substr(name.rfind('/'));
   Query found = TRY(query(
       "SELECT path FROM entry WHERE instr(path, ?1) UNION ALL SELECT path FROM removed WHERE instr(path, ?1)", last));
   while (TRY(found.next())) {
     std::string path = found.text(0);
-    const std::string rest = path.substr(root_key_of(path).size());
-    for (const char* suffix : {"", "-wal", "-journal"}) {
-      if (rest.ends_with(name + suffix) || (name + suffix).ends_with(rest)) return path;
-    }
+    if (may_be_file_of(database, path.substr(path.find('/') + 1))) return path;
   }
   if (TRY(head()).number == 0 || TRY(round(1))) return std::string();
   return Error(ErrorCode::kUnavailable, "the archive has forgotten which files were removed long ago");

@@ -421,5 +421,22 @@ class AmongFiles(FilesCase, EraseCase):
         primary.start()
         self.until_refused(primary, "has forgotten")
 
+    def alone(self):
+        """A node that has stored an upload."""
+        node = self.until_ready(self.with_files(self.backed_up_node(), shares=True).start())
+        self.put([node], "upload", b"1")
+        self.sync(node)
+        return node
+
+    def test_a_file_that_was_put_aside_is_found_wherever_the_databases_lay(self):
+        node = self.alone()
+        batch = node.data / "lost-files/20260101T000000.000Z"
+        for path in f"databases/{GONE}", f"@second/{GONE}", "@t/a.db", f"{GONE}-wal", "u/a.db":
+            (batch / path).parent.mkdir(parents=True, exist_ok=True)
+            (batch / path).write_bytes(marker_of(GONE))
+            why = "is that its name" if path == "u/a.db" else "is yours to remove"
+            until(lambda why=why: why in self.refusal(node, "-force", GONE))
+            (batch / path).unlink()
+
 
 main()

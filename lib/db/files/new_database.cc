@@ -54,4 +54,12 @@ Obstacle obstacle_to_adoption(FileSystem& files, const std::string& path, const 
   return damaged.ok() && damaged.value() ? Obstacle::kContent : Obstacle::kNone;
 }
 
+bool may_be_file_of(const std::string& database, const std::string& path) {
+  const std::string file = "/" + path;
+  return std::ranges::any_of(std::array{"", "-wal", "-journal"}, [&](const char* suffix) {
+    const std::string name = "/" + database + suffix;
+    return file.ends_with(name) || name.ends_with(file);
+  });
+}
+
 }  // namespace litefs

@@ -20,4 +20,8 @@ enum class Obstacle {
 // `path` leads to the file that would be the database `name`.
 Obstacle obstacle_to_adoption(FileSystem& files, const std::string& path, const std::string& name);
 
+// Whether a file may have been this database, or its WAL or journal. `path` is relative to a directory of files.dir.
+// The databases may have lain above or below that directory, so either name may be the end of the other.
+bool may_be_file_of(const std::string& database, const std::string& path);
+
 }  // namespace litefs

@@ -3,6 +3,7 @@
 #include "base/file_choice.h"
 #include "base/text.h"
 #include "db/database.h"
+#include "db/files/new_database.h"
 #include "db/kept/kept_copies.h"
 #include "db/lifecycle/removal.h"
 #include "db/state/history.h"
@@ -67,6 +68,15 @@ Result<bool> erase_as_asked(Node& node, const std::string& line, Erasure& erasur
   return erase_on_node(node, erasure);
 }
 
+Result<bool> has_file_of(FileSystem& files, const KeptCopy& batch, const std::string& database) {
+  for (const FileBelow& file : TRY(list_tree(files, batch.path))) {
+    // The files of a further directory of files.dir lie below "@NAME".
+    const std::string below = file.name.substr(file.name.starts_with('@') ? file.name.find('/') + 1 : 0);
+    if (may_be_file_of(database, file.name) || may_be_file_of(database, below)) return true;
+  }
+  return false;
+}
+
 // An archive that has been begun anew knows no name of the former one, which may be in the log and in kept copies.
 Status check_not_in_files(Node& node, const Erasure& erasure) {
   const NodeEnvironment& env = node.environment();
@@ -77,7 +87,7 @@ Status check_not_in_files(Node& node, const Erasure& erasure) {
     return Error(ErrorCode::kExists, "without files.dir the node cannot search the archive");
   }
   for (const KeptCopy& copy : TRY(list_kept_copies(env.files, node.options().data_dir))) {
-    const bool has_file = copy.kind == KeptCopy::Kind::kFiles && TRY(env.files.exists(copy.path + "/" + erasure.name));
+    const bool has_file = copy.kind == KeptCopy::Kind::kFiles && TRY(has_file_of(env.files, copy, erasure.name));
     if (has_file || copy.name.starts_with(kArchiveName))
       return Error(ErrorCode::kExists, "the kept copy " + copy.id + " is yours to remove");
   }
