@@ -347,6 +347,10 @@ Status Archive::put(const std::string& path, const std::optional<FileEntry>& ent
              entry->uid, entry->gid, entry->mtime_ns, entry->size_bytes, round.number, entry->content);
 }
 
+Status Archive::add_former_path(const std::string& path) {
+  return run("INSERT OR IGNORE INTO removed VALUES(0, ?)", path);
+}
+
 Status Archive::add_round(const ArchiveRound& round) {
   if (round.number % kPrunedEvery == 0) {
     TRY(run("DELETE FROM round WHERE number < ?", round.number - kRoundsKept));

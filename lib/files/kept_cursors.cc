@@ -39,12 +39,22 @@ class CursorKeeper {
     TRY(restored_.write(head, [&]() -> Status {
       for (const std::string& path : locked) TRY(keep(path));
       for (const std::string& hash : released_) TRY(restored_.drop_if_unused(hash));
+      TRY(keep_paths());
       return has_changed_ ? restored_.add_round(round_) : Status();
     }));
     return said_;
   }
 
  private:
+  // The change logs and the backup still have the files that the restore takes back, and an erasure must know of them.
+  Status keep_paths() {
+    const std::set<std::string> known = TRY(restored_.changed_since(-1));
+    for (const std::string& path : TRY(present_.changed_since(-1))) {
+      if (!known.contains(path)) TRY(restored_.add_former_path(path));
+    }
+    return {};
+  }
+
   Status keep(const std::string& path) {
     const std::optional<FileEntry> now = TRY(present_.find(path)), then = TRY(restored_.find(path));
     const bool stays = TRY(has_position(present_, now)) && TRY(make_room(path, FileEntry::Kind::kFile));

@@ -13,7 +13,8 @@
 namespace litefs {
 
 // Gives the cursors of `present` to the closed archive at `path`, as one more round. Answers a sentence for each cursor
-// that the restore would have changed, or still changes because `present` lacks it.
+// that the restore would have changed, or still changes because `present` lacks it. That archive also learns which
+// paths `present` has had, for Archive::trace_of().
 Result<std::vector<std::string>> keep_cursors_of(Archive& present, const std::string& path);
 
 }  // namespace litefs

@@ -438,5 +438,17 @@ class AmongFiles(FilesCase, EraseCase):
             until(lambda why=why: why in self.refusal(node, "-force", GONE))
             (batch / path).unlink()
 
+    def test_a_file_is_found_after_a_restore_has_taken_the_archive_back(self):
+        node = self.alone()
+        before = node.position(ARCHIVE)
+        (node.files / "t").mkdir()
+        self.put([node], GONE, self.plain_file(CREATE, row_of(GONE, 1)).read_bytes())
+        (node.files / GONE).unlink()
+        for _ in range(2):  # the second restore gets the name from the first
+            self.put([node], "upload", b"2")
+            self.succeeds(node, "restore", "-txid", before, "-into-cluster", ARCHIVE)
+            until(lambda: self.content(node, "upload") == b"1")
+            self.until_refused(node, "has been stored as a file")
+
 
 main()
