@@ -75,6 +75,7 @@ class DormantDatabases {
     PastDatabase::Info info;
     info.position.checksum = content.checksum;
     info.time_ms = time_ms_;
+    info.caveat = request.caveat;
     info.page_size = TRY(read_source_header(*files_, copy)).page_size;
     info.size_pages = static_cast<Pgno>(content.size_bytes / info.page_size);
     info.permissions = request.permissions;

@@ -35,6 +35,7 @@ struct DormantRequest {
   std::string name;
   int64_t written_from_ms = INT64_MIN;  // an older file is left over from a database that has been deleted
   std::optional<Permissions> permissions{};
+  std::string caveat{};  // for the state
 };
 
 class OperationContext {

@@ -336,6 +336,20 @@ class DormantDatabases(FilesCase):
         self.assertIn("litefs delete", said)
         self.assertEqual(self.rows_in(path), [1])
 
+    def test_a_large_one_goes_back_although_its_backup_begins_with_a_snapshot(self):
+        node, path, moment = self.alone("CREATE TABLE large AS SELECT zeroblob(20000000)")
+        command("sqlite3", "-cmd", ".timeout 300000", path, "DELETE FROM t")
+        until(lambda: "tenants/a.db" in node.names())
+        sync(node)
+        done, restored = self.try_restore("tenants/a.db", "-time", moment)
+        self.assertIn("has its writes only from", done.stderr)
+        self.assertEqual(self.rows_in(restored), [1])
+        self.succeeds(node, "restore", "-time", moment, "-all", self.top / "all")
+        self.assertEqual(self.rows_in(self.top / "all/tenants/a.db"), [1])
+        self.assertEqual(self.try_restore("tenants/a.db", "-time", "1h ago")[0].returncode, 1)
+        self.succeeds(node, *node.litefs("undo", "tenants/a.db", "1").stderr.split(": litefs ")[1].split())
+        self.assertEqual(self.rows_in(path), [1])
+
 
 class Cursors(FilesCase):
     def setUp(self):

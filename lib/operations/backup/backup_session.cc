@@ -8,6 +8,7 @@
 
 #include "backup/read/chain.h"
 #include "base/file_choice.h"
+#include "base/time_text.h"
 #include "env/quiet_signals.h"
 #include "operations/client/temporary_directory.h"
 
@@ -91,6 +92,19 @@ class BackupJobs {
   Status first_error_ GUARDED_BY(mutex_);
 };
 
+// The backup of a large file that becomes a database begins with a snapshot. Answers its time, if that is after the
+// point and retention has taken nothing since the point.
+std::optional<int64_t> first_snapshot_after(const BackupChain& chain, const std::string& name,
+                                            const RestorePoint& point) {
+  const auto known = chain.catalog.databases.find(name);
+  if (known == chain.catalog.databases.end() || !point.time_ms || *point.time_ms < chain.catalog.upkeep.horizon_ms)
+    return std::nullopt;
+  const Timeline& oldest = known->second.timelines.front();
+  if (oldest.begin != Timeline::Begin::kSnapshot || !oldest.first || oldest.first->time_ms <= *point.time_ms)
+    return std::nullopt;
+  return oldest.first->time_ms;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<BackupSession>> BackupSession::open(FileSystem& files, const BackupOptions& options,
@@ -163,7 +177,11 @@ Status BackupSession::run_each(const std::string& what, const std::vector<uint64
 Result<std::shared_ptr<PastDatabase>> BackupSession::open_state(const std::string& name, const RestorePoint& point,
                                                                 const RestoreProgress& progress) {
   Result<std::shared_ptr<PastDatabase>> state = context_.open_state(*reader_, name, point, progress);
-  if (state.ok() || state.error().code() != ErrorCode::kNotFound || point.txid || name == kArchiveName) return state;
+  if (state.ok() || point.txid || name == kArchiveName) return state;
+  const ErrorCode code = state.error().code();
+  const bool may_be_dormant = code == ErrorCode::kNotFound ||
+                              (code == ErrorCode::kInvalid && first_snapshot_after(*reader_->chain(), name, point));
+  if (!may_be_dormant) return state;
   Result<std::shared_ptr<PastDatabase>> dormant = open_dormant(name, point, progress);
   return dormant.ok() && !dormant.value() ? state : dormant;
 }
@@ -180,9 +198,17 @@ Result<std::shared_ptr<PastDatabase>> BackupSession::open_dormant(const std::str
       if (timeline.first && timeline.first->time_ms <= time_ms) request.written_from_ms = timeline.last_ms;
     }
   }
+  const std::optional<int64_t> snapshot_ms = first_snapshot_after(*chain, name, point);
+  if (snapshot_ms) {
+    request.caveat = "this is the file as it was stored before its first write. The backup has its writes only from " +
+                     rfc3339_text(*snapshot_ms) + " on";
+  }
   MutexLock lock(dormant_mutex_);
   if (!dormant_.contains(time_ms)) {
     const Result<std::shared_ptr<PastDatabase>> archive = context_.open_state(*reader_, kArchiveName, point, progress);
+    // Neither reaches back to the point, and the database's own error says so.
+    if (snapshot_ms && !archive.ok() && archive.error().code() == ErrorCode::kInvalid)
+      return std::shared_ptr<PastDatabase>();
     if (!archive.ok() && archive.error().code() != ErrorCode::kNotFound) return archive.error();
     OperationContext::OpenDormant opened;
     if (archive.ok()) opened = TRY(context_.open_dormant(archive.value(), scratch_dir_));

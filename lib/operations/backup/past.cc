@@ -123,7 +123,11 @@ Status check_not_first_write(OpenPast& past, TxId first) {
   const BackedUpDatabase* const database = find_database(past.session.summary(), name);
   if (!database) return {};
   for (const RestorableSpan& span : database->spans) {
-    if (span.begin != RestorableSpan::Begin::kCreated || span.first.txid != first) continue;
+    // The backup of a large file begins with a snapshot, which may have later transactions too.
+    const bool is_first_write = span.begin == RestorableSpan::Begin::kCreated
+                                    ? span.first.txid == first
+                                    : span.begin == RestorableSpan::Begin::kSnapshot && first.value == 1;
+    if (!is_first_write) continue;
     const int64_t before_ms = span.first_ms - 1;
     const auto state = past.session.open_state(name, {.time_ms = before_ms}, past.range.progress);
     if (!state.ok() || state.value()->info().position.txid.value != 0) continue;

@@ -199,7 +199,10 @@ Result<RestoreReport> restore_to_files(FileSystem& files, RestoreRequest request
   if (!backup.warning.empty()) report.warnings.push_back(backup.warning);
   const std::vector<RestoredDatabase> staged = std::exchange(report.restored, {});
   for (size_t i = 0; i < staged.size(); ++i) {
-    if (staged[i].file.empty()) continue;
+    if (staged[i].file.empty()) {
+      if (!staged[i].state.caveat.empty()) report.warnings.push_back(staged[i].name + ": " + staged[i].state.caveat);
+      continue;
+    }
     const Status placed = target->put_in_place(fetched.numbers[i], file_of(staged[i].name));
     if (placed.ok()) {
       report.restored.push_back(staged[i]);
