@@ -78,8 +78,15 @@ class DormantDatabases {
     info.caveat = request.caveat;
     info.page_size = TRY(read_source_header(*files_, copy)).page_size;
     info.size_pages = static_cast<Pgno>(content.size_bytes / info.page_size);
-    info.permissions = request.permissions;
+    info.permissions = request.permissions.value_or(TRY(permissions_of(path, *entry)));
     return std::shared_ptr<PastDatabase>(new DormantState(info, TRY(files_->open(copy, OpenMode::kReadOnly))));
+  }
+
+  Result<Permissions> permissions_of(const std::string& path, const FileEntry& entry) {
+    const FileEntry root = TRY(past_->archive().find(root_key_of(path))).value_or(entry);
+    return Permissions{.uid = static_cast<uint32_t>(entry.uid == FileEntry::kAsRoot ? root.uid : entry.uid),
+                       .gid = static_cast<uint32_t>(entry.gid == FileEntry::kAsRoot ? root.gid : entry.gid),
+                       .mode = entry.mode & Permissions::kModeBits};
   }
 
   Status fetch(const std::string& path, const std::string& copy, const RestoreProgress& progress) {

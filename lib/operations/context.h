@@ -33,9 +33,9 @@ std::string done_json(const std::string& line, const std::vector<Transferred>& d
 // Asks for a database that the archive has as a file (files/dormant_databases.h).
 struct DormantRequest {
   std::string name;
-  int64_t written_from_ms = INT64_MIN;  // an older file is left over from a database that has been deleted
-  std::optional<Permissions> permissions{};
-  std::string caveat{};  // for the state
+  int64_t written_from_ms = INT64_MIN;       // an older file is left over from a database that has been deleted
+  std::optional<Permissions> permissions{};  // of the database that it has become. Nothing: the file's own
+  std::string caveat{};                      // for the state
 };
 
 class OperationContext {

@@ -350,6 +350,16 @@ class DormantDatabases(FilesCase):
         self.succeeds(node, *node.litefs("undo", "tenants/a.db", "1").stderr.split(": litefs ")[1].split())
         self.assertEqual(self.rows_in(path), [1])
 
+    def test_one_that_was_removed_comes_back_with_its_owner_and_mode(self):
+        node, path, _ = self.alone()
+        os.chown(path, 1234, -1)
+        sync(node)
+        moment, before = now(), path.stat()
+        path.unlink()
+        self.succeeds(node, "restore", "-time", moment, "-into-cluster", "tenants/a.db")
+        after = path.stat()
+        self.assertEqual((after.st_mode, after.st_uid, after.st_gid), (before.st_mode, 1234, before.st_gid))
+
 
 class Cursors(FilesCase):
     def setUp(self):

@@ -192,10 +192,13 @@ Result<std::shared_ptr<PastDatabase>> BackupSession::open_dormant(const std::str
   const std::shared_ptr<const BackupChain> chain = reader_->chain();
   DormantRequest request{name};
   if (const auto known = chain->catalog.databases.find(name); known != chain->catalog.databases.end()) {
-    request.permissions = known->second.permissions;
     for (const Timeline& timeline : known->second.timelines) {
       if (timeline.is_erased()) return std::shared_ptr<PastDatabase>();
-      if (timeline.first && timeline.first->time_ms <= time_ms) request.written_from_ms = timeline.last_ms;
+      if (timeline.first && timeline.first->time_ms <= time_ms) {
+        request.written_from_ms = timeline.last_ms;
+      } else {
+        request.permissions = known->second.permissions;
+      }
     }
   }
   const std::optional<int64_t> snapshot_ms = first_snapshot_after(*chain, name, point);
