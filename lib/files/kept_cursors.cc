@@ -68,10 +68,11 @@ class CursorKeeper {
     return {};
   }
 
-  // Adds the directories above the path. False: something of another kind is in the way.
+  // Adds the directories above the path. False: something of another kind is in the way, or the top directory is
+  // missing. The nodes leave such a directory as it is, but would empty one that the archive has.
   Result<bool> make_room(const std::string& path, FileEntry::Kind kind) {
     if (const std::optional<FileEntry> found = TRY(restored_.find(path))) return found->kind == kind;
-    if (!is_root_path(path) && !TRY(make_room(parent_path_of(path), FileEntry::Kind::kDirectory))) return false;
+    if (is_root_path(path) || !TRY(make_room(parent_path_of(path), FileEntry::Kind::kDirectory))) return false;
     TRY(copy(path));
     return true;
   }

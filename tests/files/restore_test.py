@@ -429,6 +429,21 @@ class Cursors(FilesCase):
         self.assertIn("can get changes again", self.restore_all(moment).stderr)
         self.assertEqual(self.cursor.read_text(), position)
 
+    def test_one_in_a_top_directory_that_is_newer_than_the_moment_does_not_empty_it(self):
+        moment, node = now(), self.primary
+        node.stop()
+        second = node.directory / "second"
+        second.mkdir()
+        files = {"key": "1", "mail": "0000000000000001/da012e7f495e7f00\n", "mail.lock": ""}
+        for name, text in files.items():
+            (second / name).write_text(text)
+        self.until_ready(node.configure(files={"dir": [str(node.files), str(second)]}).start())
+        (node.files / "upload").write_text("2")
+        self.succeeds(node, "restore", "-time", moment, "-all", "-into-cluster")
+        sync(node)
+        self.assertEqual(self.content(node, "upload"), b"1")
+        self.assertEqual({path.name: path.read_text() for path in second.glob("[!.]*")}, files)
+
 
 ABC = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 FORMAT_1 = f"""
