@@ -1,6 +1,7 @@
 #include "files/dormant_databases.h"
 
 #include "backup/bootstrap/local_data.h"
+#include "changelog/page_codec.h"
 #include "files/file_tree.h"
 #include "files/past_archive.h"
 #include "import/source_database.h"
@@ -29,7 +30,7 @@ class DormantState final : public PastDatabase {
 
  private:
   const Info info_;
-  const std::unique_ptr<File> copy_;  // it has no name any more
+  const std::unique_ptr<File> copy_;  // it has no name any more. Null: only info() is wanted
 };
 
 class DormantDatabases {
@@ -65,6 +66,8 @@ class DormantDatabases {
                                                 const RestoreProgress& progress) {
     const std::optional<FileEntry> entry = TRY(past_->archive().find(path));
     if (!entry || entry->mtime_ns / 1'000'000 < request.written_from_ms) return std::shared_ptr<PastDatabase>();
+    if (entry->kind != FileEntry::Kind::kFile) return std::shared_ptr<PastDatabase>();
+    if (!request.wants_content) return without_content(entry->size_bytes, request.caveat);
     TemporaryDirectory scratch;
     const std::string copy = TRY(scratch.make_at(scratch_dir_ + "/dormant")) + "/copy";
     for (const char* suffix : {"", "-wal", "-journal"}) TRY(fetch(path + suffix, copy + suffix, progress));
@@ -80,6 +83,15 @@ class DormantDatabases {
     info.size_pages = static_cast<Pgno>(content.size_bytes / info.page_size);
     info.permissions = request.permissions.value_or(TRY(permissions_of(path, *entry)));
     return std::shared_ptr<PastDatabase>(new DormantState(info, TRY(files_->open(copy, OpenMode::kReadOnly))));
+  }
+
+  std::shared_ptr<PastDatabase> without_content(uint64_t size_bytes, const std::string& caveat) const {
+    PastDatabase::Info info;
+    info.time_ms = time_ms_;
+    info.caveat = caveat;
+    info.page_size = kPageBytesMin;
+    info.size_pages = static_cast<Pgno>(size_bytes / kPageBytesMin);
+    return std::make_shared<DormantState>(info, nullptr);
   }
 
   Result<Permissions> permissions_of(const std::string& path, const FileEntry& entry) {

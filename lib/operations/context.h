@@ -36,6 +36,7 @@ struct DormantRequest {
   int64_t written_from_ms = INT64_MIN;       // an older file is left over from a database that has been deleted
   std::optional<Permissions> permissions{};  // of the database that it has become. Nothing: the file's own
   std::string caveat{};                      // for the state
+  bool wants_content = true;                 // else the file is not fetched, and the state has only its info()
 };
 
 class OperationContext {

@@ -360,6 +360,19 @@ class DormantDatabases(FilesCase):
         after = path.stat()
         self.assertEqual((after.st_mode, after.st_uid, after.st_gid), (before.st_mode, 1234, before.st_gid))
 
+    def test_a_torn_one_is_copied_into_a_directory_like_any_file(self):
+        node, path, _ = self.alone()
+        whole = path.read_bytes()
+        path.write_bytes(whole[:4200])
+        sync(node)
+        moment = now()
+        path.write_bytes(whole)
+        command("sqlite3", "-cmd", ".timeout 300000", path, "DELETE FROM t")
+        until(lambda: "tenants/a.db" in node.names())
+        sync(node)
+        self.succeeds(node, "restore", "-time", moment, "-all", self.top / "all")
+        self.assertEqual((self.top / "all/tenants/a.db").read_bytes(), whole[:4200])
+
 
 class Cursors(FilesCase):
     def setUp(self):

@@ -190,7 +190,7 @@ Result<std::shared_ptr<PastDatabase>> BackupSession::open_dormant(const std::str
                                                                   const RestoreProgress& progress) {
   const int64_t time_ms = point.time_ms.value_or(INT64_MAX);
   const std::shared_ptr<const BackupChain> chain = reader_->chain();
-  DormantRequest request{name};
+  DormantRequest request{.name = name, .wants_content = wants_dormant_content_};
   if (const auto known = chain->catalog.databases.find(name); known != chain->catalog.databases.end()) {
     for (const Timeline& timeline : known->second.timelines) {
       if (timeline.is_erased()) return std::shared_ptr<PastDatabase>();

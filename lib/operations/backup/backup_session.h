@@ -41,6 +41,8 @@ class BackupSession {
   // As BackupReader::open(). A database that was still a file of the archive then has a state too, with the TXID 0.
   Result<std::shared_ptr<PastDatabase>> open_state(const std::string& name, const RestorePoint& point,
                                                    const RestoreProgress& progress);
+  // From now on such a state has only its info(), since the caller gets the file with all the others.
+  void skip_dormant_content() { wants_dormant_content_ = false; }
   // PastDatabase::restore(), for one large database at a time, since each of those keeps the store and the disk busy.
   Status restore_state(PastDatabase& state, File* file, const RestoreProgress& progress);
 
@@ -57,6 +59,7 @@ class BackupSession {
   std::unique_ptr<BackupEnvironment> environment_;
   std::shared_ptr<BackupReader> reader_;
   BackupSummary summary_;
+  bool wants_dormant_content_ = true;
   Mutex large_restore_;
   Mutex dormant_mutex_;
   std::map<int64_t, OperationContext::OpenDormant> dormant_ GUARDED_BY(dormant_mutex_);  // by the moment

@@ -127,6 +127,7 @@ Result<RequestedBackup> open_requested(FileSystem& files, RestoreRequest& reques
     return RequestedBackup();
   RequestedBackup found;
   found.session = TRY(std::move(opened));
+  if (request.name.empty()) found.session->skip_dormant_content();
   if (!request.is_for_node) return found;
   const BackedUpDatabase* const database = TRY(find_requested(found.session->summary(), request));
   if (!database) return RequestedBackup();
