@@ -260,13 +260,14 @@ Result<std::set<std::string>> Archive::changed_since(int64_t number) {
   return paths;
 }
 
-Result<std::string> Archive::trace_of(const std::string& database) {
+Result<std::string> Archive::trace_of(const std::string& database,
+                                      const std::function<bool(const std::string& path)>& counts) {
   const std::string name = "/" + database, last = name.substr(name.rfind('/'));
   Query found = TRY(query(
       "SELECT path FROM entry WHERE instr(path, ?1) UNION ALL SELECT path FROM removed WHERE instr(path, ?1)", last));
   while (TRY(found.next())) {
     std::string path = found.text(0);
-    if (may_be_file_of(database, path.substr(path.find('/') + 1))) return path;
+    if (may_be_file_of(database, path.substr(path.find('/') + 1)) && counts(path)) return path;
   }
   if (TRY(head()).number == 0 || TRY(round(1))) return std::string();
   return Error(ErrorCode::kUnavailable, "the archive has forgotten which files were removed long ago");

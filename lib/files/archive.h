@@ -79,9 +79,9 @@ class Archive {
   Status each(const std::string& path, const Visit& visit);
   // The paths that later rounds have changed or removed.
   Result<std::set<std::string>> changed_since(int64_t number);
-  // A path that it has or has had, and that may be this database or a companion of it. Empty: there is none.
-  // kUnavailable: it has forgotten its first rounds.
-  Result<std::string> trace_of(const std::string& database);
+  // A path that it has or has had, and that may be this database or a companion of it. Empty: there is none that
+  // `counts`. kUnavailable: it has forgotten its first rounds.
+  Result<std::string> trace_of(const std::string& database, const std::function<bool(const std::string& path)>& counts);
   // Gives each chunk of a file to `take`, in order.
   Status read_file(const FileEntry& entry, const std::function<Status(ByteView chunk)>& take);
   Status read_chunk(const std::string& hash, const std::function<Status(ByteView chunk)>& take);

@@ -98,6 +98,8 @@ class FileTree {
   // Nothing: there is no such name, or it is of a kind that the archive does not have.
   Result<std::optional<FileStamp>> stamp(const std::string& path) const;
 
+  // Empty: no database can have this path.
+  std::string database_name_of(const std::string& path) const;
   // Of a regular file, by what is on the disk.
   Use use_of(const std::string& path) const;
   // Whether the node would take a SQLite file at this path for its own; or at the path that this one is a companion of.
@@ -106,8 +108,6 @@ class FileTree {
   void note_journal(const std::string& path);
 
  private:
-  // Empty: no database can have this path.
-  std::string database_name_of(const std::string& path) const;
   bool is_known_database(const std::string& name) const;
   Use use_of_main_file(const std::string& path) const;
 

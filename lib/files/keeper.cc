@@ -11,6 +11,7 @@
 #include "base/types.h"
 #include "env/file.h"
 #include "files/comparison.h"
+#include "sqlite/file_name.h"
 
 namespace litefs {
 namespace {
@@ -425,9 +426,22 @@ Status Keeper::store_beside_rounds() {
 
 std::string Keeper::trace_of(const std::string& database) {
   const Result<Archive*> archive = open_archive();
-  const Result<std::string> path = archive.ok() ? archive.value()->trace_of(database) : archive.error();
+  std::string present;  // outside serve.dir, where the databases may have lain before
+  const auto counts = [&](const std::string& path) {
+    const std::string file = FileName::parse(path).database, name = tree_.database_name_of(file);
+    if (name == database || !tree_.root_of(file)) return true;
+    const Result<std::optional<FileStamp>> stamp = tree_.stamp(file);
+    if (!stamp.ok() || !stamp.value()) return true;
+    // In serve.dir, it is or may become another database.
+    if (name.empty()) present = tree_.shown(file);
+    return false;
+  };
+  const Result<std::string> path = archive.ok() ? archive.value()->trace_of(database, counts) : archive.error();
   if (!path.ok()) return path.error().message();
-  return path.value().empty() ? "" : tree_.shown(path.value()) + " has been stored as a file";
+  if (!path.value().empty()) return tree_.shown(path.value()) + " has been stored as a file";
+  return present.empty()
+             ? ""
+             : "the present file " + present + " has a like name: remove it if it is a copy, and else use -skip";
 }
 
 int64_t Keeper::done_until_ns() const { return std::min(changes_.done_until_ns(), recorder_.verified_until_ns()); }

@@ -450,5 +450,17 @@ class AmongFiles(FilesCase, EraseCase):
             until(lambda: self.content(node, "upload") == b"1")
             self.until_refused(node, "has been stored as a file")
 
+    def test_a_present_file_with_the_name_of_another_database_is_no_trace(self):
+        node = self.alone()
+        (node.files / "template/t").mkdir(parents=True)
+        self.put([node], f"template/{GONE}", self.plain_file(CREATE).read_bytes())
+        until(lambda: "is that its name" in self.refusal(node, "-force", GONE))
+        node.stop()
+        (node.files / "databases").mkdir()
+        self.until_ready(node.configure(serve={"dir": str(node.files / "databases")}).start())
+        self.until_refused(node, f"the present file {node.files}/template/{GONE}")
+        (node.files / "template" / GONE).unlink()
+        self.until_refused(node, "has been stored as a file")
+
 
 main()
