@@ -1,6 +1,9 @@
 #include "files/dormant_databases.h"
 
+#include <algorithm>
+
 #include "backup/bootstrap/local_data.h"
+#include "base/text_table.h"
 #include "changelog/page_codec.h"
 #include "files/file_tree.h"
 #include "files/past_archive.h"
@@ -38,15 +41,19 @@ class DormantDatabases {
   DormantDatabases(std::unique_ptr<PastArchive> past, int64_t time_ms, std::string scratch_dir)
       : past_(std::move(past)), time_ms_(time_ms), scratch_dir_(std::move(scratch_dir)) {}
 
-  Status find_places(const std::string& databases_path) {
-    if (!databases_path.empty()) {
-      places_[databases_path] = "";
+  Status find_places(const std::optional<std::string>& databases_path) {
+    if (databases_path && !databases_path->empty()) {
+      places_[*databases_path] = "";
       return {};
     }
     const Status listed = past_->archive().each("", [&](const std::string& path, const FileEntry& entry) {
       if (is_root_path(path)) places_[path] = entry.content.empty() ? "" : entry.content + "/";
+      if (!databases_path && entry.size_bytes != 0 && entry.size_bytes % kPageBytesMin == 0)
+        unplaced_.emplace(path.substr(path.rfind('/') + 1), path);
       return Status();
     });
+    // A top directory without a place of its own is that of the databases.
+    if (std::ranges::any_of(places_, [](const auto& place) { return place.second.empty(); })) unplaced_.clear();
     return listed.ok() ? listed : past_->explained(listed.error());
   }
 
@@ -58,10 +65,25 @@ class DormantDatabases {
       if (!state.ok()) return past_->explained(state.error()).with_context("read its copy among the files");
       if (state.value()) return state;
     }
-    return std::shared_ptr<PastDatabase>();
+    return look_elsewhere(request);
   }
 
  private:
+  // Without the databases' path, such a file cannot be told from an upload of the same name.
+  Result<std::shared_ptr<PastDatabase>> look_elsewhere(const DormantRequest& request) {
+    const auto [first, end] = unplaced_.equal_range(request.name.substr(request.name.rfind('/') + 1));
+    for (auto file = first; file != end; ++file) {
+      const std::string& path = file->second;
+      if (!path.ends_with("/" + request.name)) continue;
+      const std::optional<FileEntry> entry = TRY(past_->archive().find(path));
+      if (!entry || entry->mtime_ns / 1'000'000 < request.written_from_ms) continue;
+      const std::string doubt = "the backup has no such database at that moment, but has the file " + printable(path);
+      if (!request.wants_content) return without_content(entry->size_bytes, doubt);
+      return Error(ErrorCode::kInvalid, doubt + ". Give the node's -config, which tells whether that is the database");
+    }
+    return std::shared_ptr<PastDatabase>();
+  }
+
   Result<std::shared_ptr<PastDatabase>> open_at(const std::string& path, const DormantRequest& request,
                                                 const RestoreProgress& progress) {
     const std::optional<FileEntry> entry = TRY(past_->archive().find(path));
@@ -117,13 +139,14 @@ class DormantDatabases {
   const std::unique_ptr<PastArchive> past_;
   const int64_t time_ms_;
   const std::string scratch_dir_;
-  std::map<std::string, std::string> places_;  // how the names of the databases begin, by a path of the archive
+  std::map<std::string, std::string> places_;         // how the names of the databases begin, by a path of the archive
+  std::multimap<std::string, std::string> unplaced_;  // the paths of files that may be databases, by their last names
 };
 
 }  // namespace
 
 Result<OperationContext::OpenDormant> open_dormant_databases(const std::shared_ptr<PastDatabase>& archive,
-                                                             const std::string& databases_path,
+                                                             const std::optional<std::string>& databases_path,
                                                              const std::string& scratch_dir) {
   const auto all =
       std::make_shared<DormantDatabases>(TRY(PastArchive::open(archive)), archive->info().time_ms, scratch_dir);

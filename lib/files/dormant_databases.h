@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "operations/context.h"
@@ -12,9 +13,10 @@
 namespace litefs {
 
 // As OperationContext::open_dormant(). `databases_path` is the archive's path of the databases' directory, which the
-// archive itself tells only if that is a top directory or above one. Empty: it is not known.
+// archive itself tells only if that is a top directory or above one. Empty: it lies below no top directory.
+// Nothing: that is not known, so a file that may be the database is an error.
 Result<OperationContext::OpenDormant> open_dormant_databases(const std::shared_ptr<PastDatabase>& archive,
-                                                             const std::string& databases_path,
+                                                             const std::optional<std::string>& databases_path,
                                                              const std::string& scratch_dir);
 
 }  // namespace litefs

@@ -277,6 +277,13 @@ class DormantDatabases(FilesCase):
 
     def test_all_go_back_if_the_databases_lie_below_the_files(self):
         primary, moment = self.begin("databases")
+        for way in ("-url", primary.url), ("-data", primary.data):
+            done = self.command("restore", *way, "-time", moment, "-all", "-into-cluster")
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertRegex(done.stderr, "tenants/wal.db is not restored.*-config")
+            self.assertEqual(re.findall("left out (.*):", done.stdout), ["tenants/new.db"])
+        done = self.command("restore", "-from", self.url, "-time", moment, "-all", self.top / "all")
+        self.assertEqual((done.returncode, re.findall("left out (.*):", done.stdout)), (0, ["tenants/new.db"]))
         self.succeeds(primary, "restore", "-time", moment, "-all", "-into-cluster")
         self.until_rows(self.NAMES, [1, 2])
 

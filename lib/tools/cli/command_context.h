@@ -37,7 +37,7 @@ class CommandContext final : public OperationContext {
   Status recover_litefs(FileSystem& files, const std::string& copy, const LitefsFiles& from) override;
 
   // Answers the `databases_path` of files/dormant_databases.h.
-  std::function<std::string()> find_databases_path = [] { return ""; };
+  std::function<std::optional<std::string>()> find_databases_path = [] { return std::nullopt; };
 
  private:
   std::ostream& err_;

@@ -52,14 +52,15 @@ Result<LoadedConfig> config_of_call(const CliCall& call) {
                       .store_dir = call.store_dir()});
 }
 
-std::string databases_path_in_archive(const CliCall& call) {
+std::optional<std::string> databases_path_in_archive(const CliCall& call) {
   const Result<LoadedConfig> config = config_of_call(call);
-  if (!config.ok()) return "";
+  if (!config.ok()) return std::nullopt;
   const std::string& databases = config.value().options.program.serve.dir;
   FileTree tree(config.value().options.program.files.directories, {}, "");
   for (const FileTree::Root& root : tree.roots()) {
     if (databases != root.path && is_inside(databases, root.path)) return root.key + databases.substr(root.path.size());
   }
+  if (!call.has("config") && (names_a_node(call) || call.has("from"))) return std::nullopt;
   return "";
 }
 

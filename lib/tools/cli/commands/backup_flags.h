@@ -15,7 +15,8 @@ namespace litefs {
 bool names_a_node(const CliCall& call);
 Result<LoadedConfig> config_of_call(const CliCall& call);
 // The archive's path of the configuration's serve.dir, if that lies below a files.dir. Else empty.
-std::string databases_path_in_archive(const CliCall& call);
+// Nothing: there is no configuration, or it may be another node's.
+std::optional<std::string> databases_path_in_archive(const CliCall& call);
 // With -from, -endpoint and their kin.
 Result<BackupOptions> with_store_flags(CliCall& call, BackupOptions backup);
 // By those flags, the node that is named, or the configuration. kNotFound: none has a store.
