@@ -104,7 +104,8 @@ class DormantDatabases {
     info.page_size = TRY(read_source_header(*files_, copy)).page_size;
     info.size_pages = static_cast<Pgno>(content.size_bytes / info.page_size);
     info.permissions = request.permissions.value_or(TRY(permissions_of(path, *entry)));
-    return std::shared_ptr<PastDatabase>(new DormantState(info, TRY(files_->open(copy, OpenMode::kReadOnly))));
+    std::unique_ptr<File> file = TRY(files_->open(copy, OpenMode::kReadOnly));
+    return std::shared_ptr<PastDatabase>(std::make_shared<DormantState>(info, std::move(file)));
   }
 
   std::shared_ptr<PastDatabase> without_content(uint64_t size_bytes, const std::string& caveat) const {
