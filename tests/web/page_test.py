@@ -290,7 +290,9 @@ class Page(Case):
         page.shows("#transactions li", "and 3 more tables")
         node.sql(other, "DELETE FROM t")
         page.shows("#transactions li:first-child", "t 2 deleted")
-        node.sql(other, "CREATE TABLE wide AS SELECT " + ", ".join(["zeroblob(13 << 20)"] * 5))
+        node.sql(other, "BEGIN", "CREATE TABLE bad(x)", "CREATE INDEX i ON bad(x)", "PRAGMA writable_schema=ON",
+                 "UPDATE sqlite_schema SET rootpage = rootpage + iif(name = 'i', -1, 1) WHERE tbl_name = 'bad'",
+                 "COMMIT")
         page.shows("#feed-state", "stopped")
         page.shows("#notices li", "has stopped")
 
