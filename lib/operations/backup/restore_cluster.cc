@@ -237,7 +237,7 @@ class ClusterRestore {
       TRY(sync());
       TRY(session_->refresh());
     }
-    const Status kept = session_->run("looking for cursors", [&](const RestoreProgress& progress) -> Status {
+    Status kept = session_->run("looking for cursors", [&](const RestoreProgress& progress) -> Status {
       if (is_stored) present.state = TRY(session_->open_state(kArchiveName, {}, progress));
       for (const std::string& said : TRY(context_.keep_cursors(present, path))) report_.warnings.push_back(said);
       return {};
