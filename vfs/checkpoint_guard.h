@@ -34,6 +34,7 @@ class CheckpointGuard {
 
   // Whether the connection holds WAL_WRITE for a transaction, not for a checkpoint or a recovery.
   bool is_in_transaction() const { return is_writer_ && !is_checkpointer_; }
+  bool is_in_checkpoint() const { return is_checkpointer_; }
 
  private:
   static constexpr int kSaltWord = 8;  // each restart raises it

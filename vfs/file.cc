@@ -29,6 +29,8 @@ constinit thread_local std::optional<Durability> of_closed_journal, of_group;
 
 constinit thread_local bool has_super_journal = false;  // open
 constinit thread_local QueuePlace queue_place;
+// This thread's last call on a wal-index was for a lock that no wait will get.
+constinit thread_local bool waits_in_vain = false;
 
 VfsFile* of(sqlite3_file* file) { return reinterpret_cast<VfsFile*>(file); }
 State& state_of(sqlite3_file* file) { return *of(file)->state; }
@@ -392,6 +394,14 @@ bool begins_write(const State& state, int at, int flags) {
   return at == 0 && (flags & SQLITE_SHM_LOCK) && (flags & SQLITE_SHM_EXCLUSIVE) && state.read_locks != 0;
 }
 
+// Whether a checkpoint that is not PASSIVE asks for WAL_WRITE on a replica. The node keeps that lock, or has lent it
+// for a transaction. With a lent lock the checkpoint would wait for the node's read locks, and the turn would wait for
+// the checkpoint. A guest's hooks borrow the lock for the checkpoint itself.
+bool checkpoints_replica(const State& state, int at, int flags) {
+  return at == 0 && (flags & SQLITE_SHM_LOCK) && state.checkpoints.is_in_checkpoint() && !state.binding->is_guest() &&
+         state.binding->access().role() == NodeRole::kReplica;
+}
+
 void note_locks(State& state, int at, int n, int flags) {
   const bool locks = flags & SQLITE_SHM_LOCK;
   if (flags & SQLITE_SHM_SHARED) {
@@ -411,6 +421,9 @@ void note_locks(State& state, int at, int n, int flags) {
 int lock_index(sqlite3_file* f, int at, int n, int flags) {
   State& state = state_of(f);
   if (state.binding->forked()) return refuse_fork(f, SQLITE_IOERR_SHMLOCK);
+  // Once its busy handler gives up, SQLite goes on as PASSIVE does, and reports busy.
+  waits_in_vain = checkpoints_replica(state, at, flags);
+  if (waits_in_vain) return SQLITE_BUSY;
   if (begins_write(state, at, flags)) {
     state.mark.reset();
     if (Status may = state.gate->may_write(); !may.ok()) return refuse_writer(f, may.error());
@@ -500,7 +513,7 @@ bool VfsFile::has_successor() {
   return !there.ok() || there.value();
 }
 
-bool wait_in_queue(int microseconds) { return queue_place.sleep(microseconds); }
+bool wait_in_queue(int microseconds) { return waits_in_vain || queue_place.sleep(microseconds); }
 
 bool has_inherited_files() { return per_process<InheritedFiles>().count > 0; }
 

@@ -60,7 +60,8 @@ struct VfsFile::State {
   std::shared_ptr<std::optional<Durability>> durability = std::make_shared<std::optional<Durability>>();
 };
 
-// In place of a sleep of this thread. False: it is none for a write lock, and has not happened.
+// In place of a sleep of this thread. False: it is none for a write lock, and has not happened. Returns at once
+// if no wait will get the lock: SQLite's busy timeout counts the sleeps that it asks for, and so ends at once too.
 bool wait_in_queue(int microseconds);
 
 // Whether files are open that were so when this process was forked.

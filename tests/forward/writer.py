@@ -41,6 +41,26 @@ def close():
     connections.pop().close()
 
 
+def checkpoint(script, mode, pauses=False):
+    """Runs the script and then sqlite3_wal_checkpoint_v2(), whose code it answers.
+
+    `pauses`: the checkpoint's busy handler answers "paused", waits for a line of input, and gives up."""
+    @ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_int)
+    def pause(*_):
+        print(json.dumps({"value": "paused"}), flush=True)
+        sys.stdin.readline()
+        return 0
+
+    library, db, read_write_uri = ctypes.CDLL("libsqlite3.so.0"), ctypes.c_void_p(), 0x42
+    assert library.sqlite3_open_v2(sys.argv[1].encode(), ctypes.byref(db), read_write_uri, None) == 0
+    assert library.sqlite3_exec(db, script.encode(), None, None, None) == 0
+    if pauses:
+        library.sqlite3_busy_handler(db, pause, None)
+    code = library.sqlite3_wal_checkpoint_v2(db, b"main", mode, None, None)
+    library.sqlite3_close(db)
+    return code
+
+
 def fork():
     """The child keeps all descriptors. Answers its pid."""
     if (child := os.fork()) == 0:

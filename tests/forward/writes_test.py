@@ -4,6 +4,7 @@ import fcntl
 import os
 import shutil
 import signal
+import sqlite3
 import struct
 
 from forwarding import BANK, FORWARD, PATIENT_QUORUM, ForwardCase
@@ -13,6 +14,8 @@ from support.node import CREATE, ROWS, WAL, insert, until
 
 WAYS = "serve", "mount", "vfs"
 CREATIONS = int(os.environ.get("LITEFS_CREATIONS", "3"))
+PATIENT = "PRAGMA busy_timeout=3600000"  # longer than a case may take
+CHECKPOINTS = {"FULL": 1, "RESTART": 2, "TRUNCATE": 3}
 HALT_BYTE = struct.pack("hhqqi", fcntl.F_WRLCK, os.SEEK_SET, 72, 1, 0)
 
 
@@ -161,6 +164,33 @@ class Turns(ForwardCase):
         node = self.node(**FORWARD, lease={"candidate": False}, replication={"source": "http://127.0.0.1:1"})
         node.write_config()
         self.assertIn("needs a connection to the primary itself", node.litefs("config", "check").stdout)
+
+
+class Checkpoints(ForwardCase):
+    def test_an_embedded_replica_reports_a_checkpoint_busy_without_its_timeout(self):
+        primary, replica = nodes = self.nodes("vfs", "vfs")
+        writer = self.writer(replica)
+        for name, mode in CHECKPOINTS.items():
+            for before in ROWS, insert(2 * mode):
+                self.assertEqual(writer.sql(PATIENT, before, f"PRAGMA wal_checkpoint({name})")[0][0], 1)
+            for before in ROWS, insert(2 * mode + 1):
+                self.assertEqual(writer.call("checkpoint", f"{PATIENT}; {before}", mode), sqlite3.SQLITE_BUSY)
+        until(lambda: writer.sql("PRAGMA wal_checkpoint(PASSIVE)")[0][0] == 0)
+        on_primary = self.writer(primary)
+        on_primary.sql(insert(8))
+        until(lambda: on_primary.sql("PRAGMA wal_checkpoint(TRUNCATE)") == [[0, 0, 0]])
+        self.assert_sound(nodes, list(range(1, 9)))
+
+    def test_others_write_while_a_checkpoint_of_an_embedded_replica_is_in_its_busy_handler(self):
+        primary, replica = nodes = self.nodes("vfs", "vfs")
+        housekeeper = self.writer(replica)
+        script = f"{PATIENT}; DELETE FROM t WHERE x = 2; {insert(2)}"
+        # While the node itself checkpoints, SQLite calls no handler.
+        until(lambda: housekeeper.call("checkpoint", script, CHECKPOINTS["TRUNCATE"], True) == "paused")
+        self.writer(primary).sql(PATIENT, insert(3))
+        self.writer(replica).sql(PATIENT, insert(4))
+        self.assertEqual(housekeeper.call("go on"), sqlite3.SQLITE_BUSY)
+        self.assert_sound(nodes, [1, 2, 3, 4])
 
 
 class Halt(ForwardCase):
