@@ -302,6 +302,13 @@ class OperationsTest(ProgramCase):
             equal(os.path.exists("copy.db"), False)
             """)
 
+    def test_a_lag_that_is_not_known_is_infinite_among_the_metrics(self):
+        self.program("""
+            litefs.start({"data.dir": "data", "http.addr": "127.0.0.1:0",
+                          "lease": {"candidate": False, "advertise-url": "http://" + os.environ["primary"]}})
+            check.assertIn(litefs.Metric("litefs_lag_seconds", {}, float("inf")), litefs.metrics())
+            """, primary=reserved_address(self))
+
     def test_the_node_tells_of_itself(self):
         self.program("""
             litefs.start(CONFIG)

@@ -59,8 +59,9 @@ Status tell_metrics(const std::string& text, litefs_metric_function each, void* 
     const size_t space = line.rfind(' ');
     const size_t brace = std::min(line.find('{'), space);
     auto out = sized_result<litefs_metric>();
-    if (space == std::string::npos ||
-        std::from_chars(line.data() + space + 1, line.data() + line.size(), out.value).ec != std::errc())
+    std::string_view value = std::string_view(line).substr(space == std::string::npos ? line.size() : space + 1);
+    if (value.starts_with('+')) value.remove_prefix(1);  // of +Inf: from_chars takes no plus sign
+    if (std::from_chars(value.data(), value.data() + value.size(), out.value).ec != std::errc())
       return Error(ErrorCode::kCorrupt, "a line of the metrics has no value: " + line);
     const std::string name = line.substr(0, brace);
     const std::string labels = brace == space ? "" : line.substr(brace + 1, space - brace - 2);
