@@ -98,6 +98,7 @@ Result<Credentials::Ptr> Credentials::for_client(const ClientTrust& trust) {
   if (!trust.authorities.empty()) {
     TRY(made->trust_authorities(trust.authorities, "the file of the authority"));
   } else if (!trust.secrets.empty()) {
+    made->secrets_ = trust.secrets;
     TRY(made->trust_secrets(trust.secrets));
   } else if (!trust.authority_key.empty()) {
     TRY(made->trust(TRY(Authority::of_public_key(trust.authority_key))));

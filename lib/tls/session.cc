@@ -152,7 +152,9 @@ int TlsSession::refuse(int code, const X509* certificate) {
     default: break;
   }
   const bool has_secret = !Authority::issuer_id(certificate).empty();
-  if (credentials_->is_of_secret() && side_ == Side::kCommand) {
+  if (credentials_->is_restricted() && side_ == Side::kCommand) {
+    refusal_ = "a read replica's credential gives no access to that node's API; do this on a voter, or with a token";
+  } else if (credentials_->is_of_secret() && side_ == Side::kCommand) {
     refusal_ = has_secret ? "the node has another secret than the one that this token or command has"
                           : "the node has a certificate of another authority; name that with -ca FILE";
   } else if (credentials_->is_restricted()) {

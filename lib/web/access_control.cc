@@ -4,6 +4,7 @@
 #include "db/state/status_board.h"
 #include "node/node.h"
 #include "repl/session_times.h"
+#include "tls/replica_credential.h"
 #include "web/answers.h"
 
 namespace litefs {
@@ -23,6 +24,18 @@ bool is_open_to(const PeerIdentity& peer, const Credentials::Ptr& credentials) {
   return !credentials || (credentials->accepts_plain() && !peer.is_encrypted);
 }
 
+// The secrets, and the read replicas' credentials that are made from them.
+std::vector<std::string> with_replicas(const std::vector<std::string>& secrets) {
+  std::vector<std::string> signers = secrets;
+  for (const std::string& secret : secrets) {
+    for (const ReplicaRight right : kReplicaRights) {
+      const Result<ReplicaCredential> credential = ReplicaCredential::make(secret, right);
+      if (credential.ok()) signers.push_back(credential.value().text());
+    }
+  }
+  return signers;
+}
+
 }  // namespace
 
 AccessControl::AccessControl(Node& node, WebThreads& threads, TokenLedger ledger)
@@ -35,7 +48,8 @@ AccessControl::AccessControl(Node& node, WebThreads& threads, TokenLedger ledger
   timer_->start(0, kTickMs);
 }
 
-std::variant<Caller, AccessRefusal> AccessControl::admit(const HttpExchangePtr& exchange, AccessRole needed) {
+std::variant<Caller, AccessRefusal> AccessControl::admit(const HttpExchangePtr& exchange, AccessRole needed,
+                                                         bool admits_replicas) {
   const PeerIdentity& peer = exchange->identity();
   if (!peer.local_user.empty()) return Caller{AccessRole::kAdmin, peer.local_user};
   const Credentials::Ptr credentials = security_.credentials();
@@ -47,7 +61,7 @@ std::variant<Caller, AccessRefusal> AccessControl::admit(const HttpExchangePtr& 
     return Caller{AccessRole::kAdmin, "anyone at " + exchange->peer()};
   }
   if (needed == AccessRole::kAnyone && (!peer.is_encrypted || !bearer_of(exchange->request()))) return Caller();
-  const std::variant<Token, AccessRefusal> login = log_in(*exchange, *credentials);
+  const std::variant<Token, AccessRefusal> login = log_in(*exchange, *credentials, admits_replicas);
   if (const auto* refusal = std::get_if<AccessRefusal>(&login)) {
     if (needed == AccessRole::kAnyone) return Caller();
     exchange->add_header(refusal->status == 429 ? "Retry-After" : "WWW-Authenticate",
@@ -64,11 +78,12 @@ std::variant<Caller, AccessRefusal> AccessControl::admit(const HttpExchangePtr& 
         .kv("why", why);
     return AccessRefusal{403, why};
   }
-  admitted_.push_back({exchange, token});
+  if (!admits_replicas) admitted_.push_back({exchange, token});
   return Caller{token.role, who};
 }
 
-std::variant<Token, AccessRefusal> AccessControl::log_in(HttpExchange& exchange, const Credentials& credentials) {
+std::variant<Token, AccessRefusal> AccessControl::log_in(HttpExchange& exchange, const Credentials& credentials,
+                                                         bool admits_replicas) {
   const std::optional<std::string_view> text = bearer_of(exchange.request());
   if (!exchange.identity().is_encrypted) {
     if (text)
@@ -83,8 +98,9 @@ std::variant<Token, AccessRefusal> AccessControl::log_in(HttpExchange& exchange,
     return AccessRefusal{429, "too many logins from this address have failed; try again in a second"};
   }
   if (!token.ok()) return refuse_login(exchange, token.error().message());
-  const Status holds =
-      tokens_.ledger().check(token.value(), credentials.secrets(), node_.environment().clock.wall_ms());
+  const std::vector<std::string> signers =
+      admits_replicas ? with_replicas(credentials.secrets()) : credentials.secrets();
+  const Status holds = tokens_.ledger().check(token.value(), signers, node_.environment().clock.wall_ms());
   if (!holds.ok()) {
     passed_.erase(hash);
     return refuse_login(exchange, holds.error().message());

@@ -32,7 +32,9 @@ class AccessControl {
 
   // Returns the caller if it has the role. Otherwise it adds the headers of the refusal, which the caller sends. A
   // request that is still under way when its token ceases to hold is cut off.
-  std::variant<Caller, AccessRefusal> admit(const HttpExchangePtr& exchange, AccessRole needed);
+  // `admits_replicas`: tokens that a read replica's credential has signed hold too. Only for a short answer that tells
+  // no more than following does.
+  std::variant<Caller, AccessRefusal> admit(const HttpExchangePtr& exchange, AccessRole needed, bool admits_replicas);
 
   Status issue_token(const HttpExchangePtr& exchange);
   Status revoke_token(const HttpExchangePtr& exchange);
@@ -52,7 +54,8 @@ class AccessControl {
     std::optional<Token> token;  // nothing: it needed none
   };
 
-  std::variant<Token, AccessRefusal> log_in(HttpExchange& exchange, const Credentials& credentials);
+  std::variant<Token, AccessRefusal> log_in(HttpExchange& exchange, const Credentials& credentials,
+                                            bool admits_replicas);
   AccessRefusal refuse_login(HttpExchange& exchange, const std::string& why);
   Status check_may_manage_tokens(const HttpExchange& exchange) const;
   void answer_when_spread(const HttpExchangePtr& exchange, const TokenLedger& entries, const Token& token);

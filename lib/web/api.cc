@@ -75,6 +75,8 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.databases_.serve_one(exchange); }},
     {kChangesPath, "GET, HEAD, POST", AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.changes_.follow(exchange); }, true},
+    {"/position", kReads, AccessRole::kRead,
+     [](Api& api, auto& exchange) { return api.databases_.serve_position(exchange); }},
     {"/changes", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.changes_.list(exchange); }},
     {"/events", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
     {"/promote", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
@@ -154,7 +156,7 @@ void Api::serve(const HttpExchangePtr& exchange) {
   const Route* const route =
       std::find_if(std::begin(kRoutes), std::end(kRoutes), [path](const Route& each) { return each.path == path; });
   const bool is_route = route != std::end(kRoutes);
-  const auto admitted = access_.admit(exchange, is_route ? route->role : AccessRole::kMetrics);
+  const auto admitted = access_.admit(exchange, is_route ? route->role : AccessRole::kMetrics, path == "/position");
   if (const auto* refusal = std::get_if<AccessRefusal>(&admitted)) {
     const RequestHead& request = exchange->request();
     const bool opens_page = path == "/" && (request.method == "GET" || request.method == "HEAD") &&

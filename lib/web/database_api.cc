@@ -61,23 +61,38 @@ Status DatabaseApi::serve_one(const HttpExchangePtr& exchange) {
   if (ticket_.use_count() > kWaitsMax) return too_many("requests for databases");
   const std::string_view rest = exchange->request().raw_path().substr(kPrefix.size());
   if (rest.ends_with(kWait)) return wait(exchange, percent_decode(rest.substr(0, rest.size() - kWait.size())));
-  const auto [askers, is_first] = shown_.try_emplace(percent_decode(rest));
-  askers->second.emplace_back(exchange, ticket_);
+  return ask(exchange, percent_decode(rest), &Shown::whole);
+}
+
+Status DatabaseApi::serve_position(const HttpExchangePtr& exchange) {
+  if (ticket_.use_count() > kWaitsMax) return too_many("requests for databases");
+  const std::string name = exchange->request().query("name").value_or("");
+  if (name.empty()) return Error(ErrorCode::kInvalid, "name required");
+  if (!node_.takes_writes()) return Error(ErrorCode::kUnavailable, "this node is not the primary");
+  return ask(exchange, name, &Shown::position);
+}
+
+Status DatabaseApi::ask(const HttpExchangePtr& exchange, const std::string& name, std::string Shown::*answer) {
+  const auto [askers, is_first] = shown_.try_emplace(name);
+  askers->second.push_back({exchange, answer, ticket_});
   if (is_first) show(askers->first);
   return {};
 }
 
 void DatabaseApi::show(const std::string& name) {
-  threads_.work([this, name] { return database_json(name); },
-                [this, name, askers = std::exchange(shown_[name], {})](const Result<std::string>& json) {
-                  for (const auto& asker : askers) respond_json(*asker.first, json);
+  threads_.work([this, name] { return look_at(name); },
+                [this, name, askers = std::exchange(shown_[name], {})](const Result<Shown>& shown) {
+                  for (const Asker& asker : askers) {
+                    shown.ok() ? asker.exchange->respond(200, kJsonType, shown.value().*asker.answer)
+                               : respond_error(*asker.exchange, shown.error());
+                  }
                   if (!shown_[name].empty()) return show(name);
                   shown_.erase(name);
                 });
 }
 
 // On a worker.
-Result<std::string> DatabaseApi::database_json(const std::string& name) {
+Result<DatabaseApi::Shown> DatabaseApi::look_at(const std::string& name) {
   if (node_.role() == NodeRole::kStarting) return Error(ErrorCode::kBusy, "the node is starting");
   if (FrontEnd* front_end = node_.front_end()) front_end->catch_up();
   const std::shared_ptr<Database> database = node_.store().find(name);
@@ -85,9 +100,12 @@ Result<std::string> DatabaseApi::database_json(const std::string& name) {
   if (database->state() == DatabaseState::kReady) TRY(database->update_position());
   const NodeReport report = reporter_.of_database(database);
   if (report.status.databases.empty()) return database_not_found();
-  JsonWriter json;
-  write_reported_database(json, report.status.databases[0], report);
-  return json.take();
+  JsonWriter whole;
+  write_reported_database(whole, report.status.databases[0], report);
+  JsonWriter position;
+  position.begin_object().key("cluster_id").value(hex16(node_.node_file().cluster()));
+  position.key("position").value(position_text(report.status.databases[0].position)).end_object();
+  return Shown{whole.take(), position.take()};
 }
 
 // It lives in its exchange's callback, and so as long as the client waits.

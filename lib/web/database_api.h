@@ -1,4 +1,4 @@
-// GET /databases, /databases/NAME and /databases/NAME/wait. Thread rule: the web loop's thread.
+// GET /databases, /databases/NAME, /databases/NAME/wait and /position. Thread rule: the web loop's thread.
 #pragma once
 
 #include "http/exchange.h"
@@ -19,12 +19,25 @@ class DatabaseApi {
   Status list(const HttpExchangePtr& exchange);
   // For a path that begins with kPrefix.
   Status serve_one(const HttpExchangePtr& exchange);
+  // Only while this node leads. Read replicas may ask, so it tells nothing that they do not learn by following.
+  Status serve_position(const HttpExchangePtr& exchange);
 
  private:
   struct Waiter;
+  // The answers about one database.
+  struct Shown {
+    std::string whole;
+    std::string position;
+  };
+  struct Asker {
+    HttpExchangePtr exchange;
+    std::string Shown::*answer;
+    std::shared_ptr<bool> ticket;
+  };
 
+  Status ask(const HttpExchangePtr& exchange, const std::string& name, std::string Shown::*answer);
   void show(const std::string& name);
-  Result<std::string> database_json(const std::string& name);
+  Result<Shown> look_at(const std::string& name);
   Status wait(const HttpExchangePtr& exchange, const std::string& name);
   bool answer_if_there(const HttpExchangePtr& exchange, const std::string& name, const Position& wanted);
 
@@ -33,7 +46,7 @@ class DatabaseApi {
   Reporter& reporter_;
   DatabaseWaits waits_;
   // Each database that a worker looks at, and the requests that have come since. So a busy one takes but one worker.
-  std::map<std::string, std::vector<std::pair<HttpExchangePtr, std::shared_ptr<bool>>>> shown_;
+  std::map<std::string, std::vector<Asker>> shown_;
   const std::shared_ptr<bool> ticket_ = std::make_shared<bool>();  // each request that is under way holds it
 };
 

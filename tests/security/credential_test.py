@@ -1,16 +1,29 @@
 """Real nodes with a read replica's credential. matrix_test.py has what its holder could send besides."""
 
+import os
 import signal
+import subprocess
 import sys
 
 from support.case import main
 from support.cluster import make_primary, patient, start_all, write
-from support.node import CREATE, WAL, insert, until
+from support.node import CREATE, EXTENSION, TOP, WAL, insert, until
 from support.proxied import ProxyCase, ask
 from support.secured import Authority, SecureCase, credential_of, new_secret
 
 FORWARDS = {"replica-writes": "forward"}
 RUN_SQL = "import sqlite3, sys; sqlite3.connect(sys.argv[1], isolation_level=None, timeout=0).execute(sys.argv[2])"
+CATCH_UP = """
+import litefs, sys
+litefs.start(sys.argv[1])
+litefs.wait_until_ready(timeout=1000)
+for name in sys.argv[2:]:
+    try:
+        litefs.catch_up(name, timeout=1000)
+        print(*(x for x, in litefs.connect(name).execute("SELECT x FROM t")))
+    except litefs.Error as error:
+        print(error.code)
+"""
 
 
 class Credential(ProxyCase, SecureCase):
@@ -24,6 +37,31 @@ class Credential(ProxyCase, SecureCase):
     def replica(self, primary, secret=None, **sections):
         return self.node(security={"secret": secret or credential_of(self.secret)},
                          lease={"candidate": False, "advertise-url": primary.url}, **sections)
+
+    def catch_up(self, replica, *names):
+        """In a program that embeds the node. Returns the rows of each database, or the error's code."""
+        replica.write_config()
+        package = {"PYTHONPATH": str(TOP / "vfs/python"), "LITEFS_EXTENSION": EXTENSION}
+        with replica.spawn([sys.executable, "-c", CATCH_UP, replica.config_file, *names], text=True,
+                           stdout=subprocess.PIPE, env=os.environ | package) as program:
+            return program.stdout.read().splitlines()
+
+    def test_an_embedded_holder_catches_up_with_the_primary(self):
+        certificates = Authority(self.top / "authority").issue("primary")
+        for security, flags in ({}, ()), (certificates, ()), ({"secret": [new_secret(), self.secret]}, ["-read-only"]):
+            with self.subTest(security=list(security)):
+                primary = self.primary(security=security)
+                replica = self.replica(primary, credential_of(self.secret, *flags)).use("vfs")
+                self.assertEqual(self.catch_up(replica, "app.db", "none.db"), ["1", "not_found"])
+                primary.write("app.db", insert(2))
+                self.assertEqual(self.catch_up(replica, "app.db"), ["1 2"])
+
+    def test_only_the_primary_tells_a_holder_its_position(self):
+        primary = self.primary()
+        other = self.replica(primary, self.secret).start()
+        other.until_rows([1])
+        token = self.replica(primary).start().token("read")
+        self.assertEqual([node.https("/position?name=app.db", token).status for node in (primary, other)], [200, 503])
 
     def test_each_front_end_follows_each_new_primary_over_one_stream(self):
         voters = start_all(patient(self.secure_cluster(3, "raft", start=False)))
@@ -115,7 +153,9 @@ class Credential(ProxyCase, SecureCase):
         for flags in (), ("-data", replica.data):
             self.assertIn("only for the roles", replica.litefs("token", "new", "-role", "admin", *flags).stderr)
         self.assertIn("on a voter", replica.litefs("token", "revoke", token).stderr)
-        self.assertEqual(replica.litefs("status", "-url", primary.url).returncode, 1)
+        refused = replica.litefs("status", "-url", primary.url)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("a read replica's credential gives no access", refused.stderr)
         # A command must not show its admin's token to such a node.
         self.assertIn("another secret", primary.litefs("status", "-url", replica.url).stderr)
         primary.output("token", "revoke", token)

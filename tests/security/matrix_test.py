@@ -39,6 +39,7 @@ ROUTES = {
     "/databases/{name}": Route("read", READS),
     "/databases/{name}/wait": Route("read", READS, "?txid=1"),
     "/databases/{name}/changes": Route("read", {"GET": 404, "HEAD": 404, "POST": 404}, "?failing=true"),
+    "/position": Route("read", READS, f"?name={DATABASE}"),
     "/changes": Route("read", READS),
     "/events": Route("read", READS),
     "/export": Route("read", READS, f"?name={DATABASE}"),
@@ -186,6 +187,30 @@ class Callers(SecureCase):
                 before = state()
                 self.check_row(connect, token, role, why, database)
                 self.assertEqual(state() != before, role == "admin")
+
+    def test_a_token_of_a_read_replica_holds_for_one_route_of_the_primary(self):
+        node, = self.secure_cluster(1)
+        fill(node)
+
+        def token_of(secret, role):
+            holder = self.node(security={"secret": credential_of(secret)})
+            holder.configure(lease={"candidate": False}).write_config()
+            return holder.token(role)
+
+        def status(target, token, method="GET"):
+            with tls(node)() as connection:
+                return ask(connection, method, target, token).status
+
+        token, position = token_of(self.secret, "read"), f"/position?name={DATABASE}"
+        for template, route in ROUTES.items():
+            for method in route.answers if route.role != "anyone" else ():
+                self.assertEqual(status(template.replace("{name}", DATABASE) + route.query, token, method),
+                                 200 if template == "/position" else 401, template)
+        self.assertEqual(set(json.loads(node.https(position, token).text)), {"cluster_id", "position"})
+        self.assertEqual(status(position, token_of(self.secret, "metrics")), 403)
+        self.assertEqual(status(position, token_of(new_secret(), "read")), 401)
+        node.output("token", "revoke", token)
+        self.assertEqual(status(position, token), 401)
 
     def test_a_flood_of_logins_is_answered_as_openapi_says(self):
         node, = self.secure_cluster(1)

@@ -14,7 +14,8 @@ extern "C" {
 
 /** @brief Waits until this node has all that the primary had committed to a database before this call.
  *
- * A replica asks the primary's port, which takes a connection and two round trips. It proves itself with the secret.
+ * A replica asks the primary's port, which takes a connection and two round trips. It proves itself with the secret,
+ * or with its credential.
  *
  * @param[out] position  that has been reached, with epoch 0; may be NULL.
  * Errors: LITEFS_NOT_FOUND: the primary has no such database; LITEFS_TIMED_OUT: within wait_ms no primary has

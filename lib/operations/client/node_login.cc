@@ -50,6 +50,10 @@ Result<NodeLogin> NodeLogin::find(const LoginSources& sources) {
     login.is_restricted = request.role != AccessRole::kAdmin;
     login.tokens.push_back(TRY(Token::make(request, secret, false, *system_random())).text);
   }
+  if (login.is_restricted && sources.trusts_as_replica) {
+    login.tls = TRY(Credentials::for_node(security, {.secrets = trust.secrets}, {}, system_clock()->wall_ms()));
+    return login;
+  }
   std::string ca_file = or_variable(sources.ca_file, kAuthorityVariable);
   if (login.tokens.empty() && ca_file.empty() && !sources.wants_tls) return login;
   if (ca_file.empty() && trust.authority_key.empty()) ca_file = security.ca_file;

@@ -16,6 +16,8 @@ struct LoginSources {
   std::string ca_file{};
   bool wants_tls = false;  // the URL begins with https://
   SecurityOptions security{};
+  // With a read replica's credential: trust the nodes that its holder would follow, and not only its equals.
+  bool trusts_as_replica = false;
 };
 
 struct NodeLogin {

@@ -37,10 +37,11 @@ Result<Position> position_on_primary(LibraryContext& operation, const std::strin
   if (leads(own)) return operation.access().position(name, true);
   const std::string url = own["primary"]["url"].text();
   if (url.empty()) return Error(ErrorCode::kUnavailable, "this node knows no primary");
-  NodeClient primary("", TRY(parse_http_url(url)));
-  primary.set_login(operation.login());
+  LoginSources sources = operation.login();
+  sources.trusts_as_replica = true;
+  const NodeLogin login = TRY(NodeLogin::find(sources));
   BlockingHttp http({kPrimarySilenceMax, [&] { return operation.check_interrupted(); }});
-  TRY(primary.connect(http));
+  TRY(http.connect(TRY(parse_http_url(url)), login));
   const auto get = [&](const std::string& target) -> Result<Json> {
     TRY(http.begin("GET", target));
     TRY(http.answer());
@@ -49,12 +50,14 @@ Result<Position> position_on_primary(LibraryContext& operation, const std::strin
     return parse_answer(text);
   };
   const std::string view = percent_encode(status_request(NodeClient::no_databases()));
-  const Json other = TRY(get("/status?view=" + view));
-  if (!leads(other)) return Error(ErrorCode::kUnavailable, url + " is not the primary");
+  // A read replica may ask only for /position, which only a node that leads answers. Release 0.4.0 lacks that route.
+  const Json other = TRY(get(login.is_restricted ? "/position?name=" + percent_encode(name) : "/status?view=" + view));
+  if (!login.is_restricted && !leads(other)) return Error(ErrorCode::kUnavailable, url + " is not the primary");
   // Positions of two clusters do not compare. A new node has no cluster yet.
   if (other["cluster_id"].text() != own["cluster_id"].text())
     return Error(ErrorCode::kUnavailable, "this node is not in the cluster of " + url + "; its status says why");
-  return parse_txid_or_position(TRY(get("/databases/" + percent_encode(name)))["position"].text());
+  const Json database = login.is_restricted ? other : TRY(get("/databases/" + percent_encode(name)));
+  return parse_txid_or_position(database["position"].text());
 }
 
 Result<Position> catch_up(LibraryContext& operation, const std::string& name) {
