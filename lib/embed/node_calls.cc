@@ -4,6 +4,7 @@
 
 #include "db/state/history.h"
 #include "embed/cancellation.h"
+#include "env/directory_tree.h"
 #include "env/quiet_signals.h"
 #include "node/core/backup_control.h"
 #include "node/forward/forwarding.h"
@@ -98,7 +99,10 @@ Status NodeCalls::open_on_replica(const std::string& name, bool create) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
     readable = wait_readable(name, left);
     const bool is_missing = !readable.ok() && readable.error().code() == ErrorCode::kNotFound;
-    if (!is_missing || !may_come || left.count() <= 0 || !wait_change(seen, until)) break;
+    // A new database's file has its name a moment before the status shows it. The VFS then does not ask to create it.
+    const bool is_arriving = is_missing && named && !node_->is_primary() &&
+                             !is_known_absent(node_->environment().files, named->paths().database());
+    if (!is_missing || !(may_come || is_arriving) || left.count() <= 0 || !wait_change(seen, until)) break;
   }
   if (readable.ok() || readable.error().code() != ErrorCode::kNotFound || !create || !node_->forwarding().forwards())
     return readable;
