@@ -393,7 +393,9 @@ class AmongFiles(FilesCase, EraseCase):
             self.until_refused(node, f"the kept copy {copy['id']}", "-local")
             self.succeeds(node, "kept", "remove", copy["id"])
         for node, left in (primary, "for backup.retention"), (replica, None):
-            self.until_refused(node, f"on {node.name}, the change log has", "-local")
+            # The log of a deleted archive may have been trimmed before the next archive began.
+            until(lambda: f"on {node.name}, the change log has" in node.litefs("erase", "-force", "-local", GONE).stderr
+                  or not self.on_node(node))
             self.sync(primary)
             node.stop()
             self.until_ready(node.configure(data={"retention": "1s", "retention-monitor-interval": "1s"}).start())

@@ -283,7 +283,7 @@ class Standby(OutageCase, ProxyCase):
         active = self.member("backup").configure(lease={"advertise-url": f"http://127.0.0.1:{new_port()}"}).start()
         active.write("app.db", WAL, CREATE)
         standby = self.member("backup").start(wait=False)
-        standby.until_rows([])
+        standby.until_logged("proxy listening")
         until(lambda: ask(standby, "/litefs/health").text == "Primary unreachable\n")
         self.assertEqual(ask(active, "/litefs/health").status, 200)
 
