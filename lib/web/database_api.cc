@@ -4,6 +4,7 @@
 #include "db/state/history.h"
 #include "db/store.h"
 #include "node/core/front_end.h"
+#include "node/core/node_file.h"
 #include "node/node.h"
 #include "web/answers.h"
 
