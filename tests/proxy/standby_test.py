@@ -117,7 +117,7 @@ class Standby(ProxyCase):
         make_primary(nodes[1])
         self.assertEqual(self.add(nodes[0], 2).node, nodes[1].name)
         nodes[1].stop()
-        self.assertEqual(set(processes_with("rows_app.py")), {unit.pid for unit in units})
+        self.assertEqual(set(processes_with("rows_app.py", str(self.top))), {unit.pid for unit in units})
         nodes[1].start()
         self.assertEqual(self.add(nodes[0], 3).text, "[1, 2, 3]\n")
         for unit in units:
