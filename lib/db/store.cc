@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "db/capture/foreign_writes.h"
 #include "db/capture/group_commit.h"
 #include "db/files/companion_owners.h"
 #include "db/files/new_database.h"
@@ -124,6 +125,16 @@ bool Store::is_database_file(const std::string& path) {
   const Result<DatabaseHeader> header = file.ok() ? read_database_header(*file.value()) : file.error();
   // Its start tells of an error of the disk. `litefs serve` comes back to a file that it does not know.
   return header.ok() || (header.error().code() == ErrorCode::kIo && !env_.sharing.finds_databases);
+}
+
+std::map<std::string, Error> Store::capture_bypassing(const std::string& name) {
+  std::map<std::string, Error> failures;
+  if (!may_be_bypassed()) return failures;
+  for (const std::shared_ptr<Database>& database : name.empty() ? open_ones() : std::vector{find(name)}) {
+    const Status captured = database ? database->foreign_writes().capture_bypassing() : Status();
+    if (!captured.ok()) failures.emplace(database->name(), captured.error());
+  }
+  return failures;
 }
 
 bool Store::is_foreign(const std::string& name) {

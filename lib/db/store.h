@@ -43,6 +43,10 @@ class Store {
   // journals name it, one transaction. Records it in each of them, in the order of their ids. An error refuses it as a
   // whole. `prepares`: the records are only prepared (prepared_commit.h).
   Status capture_group(const std::string& super_journal, bool prepares = false);
+  // Whether programs can commit without the node's knowledge, as the sqlite3 shell does beside the VFS.
+  bool may_be_bypassed() const { return env_.sharing.may_be_bypassed; }
+  // Captures such commits in this database, or in all open ones if the name is empty. Returns the failures by name.
+  std::map<std::string, Error> capture_bypassing(const std::string& name = "");
   // A file that was in DATA/db at the start and is no SQLite database.
   bool is_foreign(const std::string& name);
 

@@ -1,6 +1,5 @@
 #include "embed/embedded_node.h"
 
-#include "db/capture/foreign_writes.h"
 #include "db/capture/wal_capture.h"
 #include "embed/cancellation.h"
 #include "env/process.h"
@@ -61,19 +60,7 @@ bool EmbeddedNode::has_users() {
 }
 
 // A failure must not hold up the application's own commits. The housekeeper tries again, and logs it.
-void EmbeddedNode::catch_up() {
-  for (const std::shared_ptr<Database>& database : node_->store().open_ones())
-    static_cast<void>(database->foreign_writes().capture_bypassing().ok());
-}
-
-Status EmbeddedNode::catch_up_with(const std::string& name) {
-  if (name.empty()) {
-    catch_up();
-  } else if (const std::shared_ptr<Database> database = node_->store().find(name)) {
-    static_cast<void>(database->foreign_writes().capture_bypassing().ok());
-  }
-  return {};
-}
+void EmbeddedNode::catch_up() { node_->store().capture_bypassing(); }
 
 EmbeddedNode::~EmbeddedNode() {
   if (!node_) return;

@@ -78,7 +78,6 @@ class EmbeddedNode final : public NodeCalls, private FrontEnd {
   void begins_capture(const std::shared_ptr<Database>& database) override;
   bool has_users() override;
   void catch_up() override;
-  Status catch_up_with(const std::string& name) override;
   void position_moved(const std::string& name) override;
   void role_changed() override {
     note_change();

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "db/capture/foreign_writes.h"
 #include "db/capture/journal_capture.h"
 #include "db/files/retired_files.h"
 #include "db/kept/deleted_states.h"
@@ -159,16 +158,14 @@ void Housekeeper::capture_missed_end(const std::shared_ptr<Database>& database) 
 }
 
 void Housekeeper::capture_bypassing_commits() {
-  if (!options_.fuse_dir.empty() || options_.program.serve.is_on || !is_primary_()) return;
-  if (loop_.now_ms() < next_bypass_look_ms_) return;
+  if (!store_.may_be_bypassed() || !is_primary_() || loop_.now_ms() < next_bypass_look_ms_) return;
   next_bypass_look_ms_ = loop_.now_ms() + kBypassLookMs + static_cast<int64_t>(looked_at_);  // 1 ms for each database
   post_once("bypassing commits", [this] {
-    for (const std::shared_ptr<Database>& database : store_.open_ones()) {
-      const Status captured = database->foreign_writes().capture_bypassing();
-      if (captured.ok() || captured.error().code() == ErrorCode::kBusy) continue;
-      bypass_failures_.line(LogLevel::kWarning, "capture failed", database->name(), "", env_.clock.wall_ms())
-          .kv("database", database->name())
-          .error(captured.error());
+    for (const auto& [name, why] : store_.capture_bypassing()) {
+      if (why.code() == ErrorCode::kBusy) continue;
+      bypass_failures_.line(LogLevel::kWarning, "capture failed", name, "", env_.clock.wall_ms())
+          .kv("database", name)
+          .error(why);
     }
   });
 }

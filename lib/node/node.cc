@@ -79,25 +79,26 @@ bool wait_unused(Runtime& runtime, const Options& options, FrontEnd* front_end) 
 }
 
 // Has the node learn of the databases and the other files that applications have written by now.
-Status take_in_files(const NodeEnvironment& env, FrontEnd* front_end) {
+Status take_in_files(Node& node) {
   constexpr int64_t kStuckAfterMs = 10'000;
-  const Status stored = env.keeper ? env.keeper->wait_stored({.timeout_ms = kStuckAfterMs, .scans = true}) : Status();
-  if (front_end) TRY(front_end->catch_up_with(""));
+  FilesControl* const keeper = node.environment().keeper;
+  const Status stored = keeper ? keeper->wait_stored({.timeout_ms = kStuckAfterMs, .scans = true}) : Status();
+  if (FrontEnd* const front_end = node.front_end()) TRY(front_end->catch_up_with(""));
+  node.store().capture_bypassing();
   return stored;
 }
 
 // An error: commits may stay on this node alone.
 Status take_in_last_files(Node& node, const BucketFollower* follower) {
-  FrontEnd* const files = node.front_end();
-  if (!files) return {};
-  Status followed = take_in_files(node.environment(), files);
+  if (!node.front_end()) return {};
+  Status followed = take_in_files(node);
   if (node.is_primary()) return followed;
   const bool may_ask = node.options().lease.promotes_on_write && node.options().candidate && node.is_ready();
   if (!may_ask || (followed.ok() && !follower->has_own_commits())) return {};
   const auto promoted = std::make_shared<std::promise<Status>>();
   node.requests().promote_for_write([promoted](const Status& outcome) { promoted->set_value(outcome); });
   TRY(promoted->get_future().get());
-  return take_in_files(node.environment(), files);
+  return take_in_files(node);
 }
 
 // `jobs` is not made yet, as it has to end before the store.
@@ -216,7 +217,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
             poller_->follow(database);
           },
           [this] {
-            const Status followed = take_in_files(env_, front_end());
+            const Status followed = take_in_files(*this);
             if (phase_.is_stopping && env_.backup) env_.backup->note_followed(followed);
             if (!phase_.is_stopping && !followed.ok())
               env_.log.warning("the primary steps down without having read all files").error(followed.error());

@@ -12,6 +12,7 @@
 #include "node/cluster/identity.h"
 #include "node/core/backup_control.h"
 #include "node/node.h"
+#include "node/status/node_role.h"
 #include "web/answers.h"
 
 namespace litefs {

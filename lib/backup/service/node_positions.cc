@@ -54,6 +54,7 @@ BackupProgress::Positions positions_owed(Store& databases, Epoch epoch) {
 Status catch_up_before(Node& node, const std::string& name, int64_t before_ns) {
   FrontEnd* const front_end = node.front_end();
   if (!front_end || node.is_stopping() || is_copied(node.store().find(name), before_ns)) return {};
+  node.store().capture_bypassing(name);
   Status followed = front_end->catch_up_with(name);
   if (followed.ok() || !name.empty()) return followed;
   const Result<std::map<std::string, Error>> unreadable = front_end->catch_up_with_readable();

@@ -378,7 +378,7 @@ Status ForeignWrites::capture_before_wal_restarts() {
   if (!state_.life.is(Life::kPrimary) || recorder_.has_prepared()) return {};
   TRY(state_.usable());
   TRY(wal_.drain_locked(true));
-  if (!holds_file() || !was_bypassed()) return {};
+  if (!was_bypassed() || !holds_file()) return {};
   if (!is_sound()) {
     report_unsound();
     return {};
@@ -409,7 +409,6 @@ Result<ForeignWrites::Bypass> ForeignWrites::look_for_bypass() {
 }
 
 Status ForeignWrites::capture_bypassing() {
-  if (!env_.sharing.may_be_bypassed) return {};
   const Bypass bypass = TRY(look_for_bypass());
   if (bypass == Bypass::kNone) return {};
   if (bypass == Bypass::kWithoutWal) return capture_unless_busy();

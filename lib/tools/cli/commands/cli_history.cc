@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "db/state/paths.h"
+#include "env/data_layout.h"
 #include "history/diff.h"
 #include "history/history.h"
 #include "history/undo_report.h"
