@@ -1,4 +1,4 @@
-// std::mutex and std::condition_variable_any with clang's thread-safety annotations
+// std::mutex and std::condition_variable with clang's thread-safety annotations
 // (-Wthread-safety). Waits always have a deadline or a predicate that a stop can meet.
 #pragma once
 
@@ -31,6 +31,7 @@ class CAPABILITY("mutex") Mutex {
   bool try_lock() TRY_ACQUIRE(true) { return mutex_.try_lock(); }
 
  private:
+  friend class CondVar;
   std::mutex mutex_;
 };
 
@@ -45,19 +46,31 @@ class SCOPED_CAPABILITY MutexLock {
   Mutex& mutex_;
 };
 
+// Not std::condition_variable_any: that notifies under a mutex of its own, on which the woken thread blocks again.
 class CondVar {
  public:
-  void wait(Mutex& mutex) REQUIRES(mutex) NO_THREAD_SAFETY_ANALYSIS { cv_.wait(mutex); }
+  void wait(Mutex& mutex) REQUIRES(mutex) NO_THREAD_SAFETY_ANALYSIS {
+    Held held(mutex);
+    cv_.wait(held.lock);
+  }
   // False when the deadline passed first.
   bool wait_until(Mutex& mutex, std::chrono::steady_clock::time_point deadline)
       REQUIRES(mutex) NO_THREAD_SAFETY_ANALYSIS {
-    return cv_.wait_until(mutex, deadline) == std::cv_status::no_timeout;
+    Held held(mutex);
+    return cv_.wait_until(held.lock, deadline) == std::cv_status::no_timeout;
   }
   void notify_one() { cv_.notify_one(); }
   void notify_all() { cv_.notify_all(); }
 
  private:
-  std::condition_variable_any cv_;
+  // A mutex that the caller holds, and keeps.
+  struct Held {
+    explicit Held(Mutex& mutex) : lock(mutex.mutex_, std::adopt_lock) {}
+    ~Held() { lock.release(); }
+    std::unique_lock<std::mutex> lock;
+  };
+
+  std::condition_variable cv_;
 };
 
 }  // namespace litefs

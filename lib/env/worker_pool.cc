@@ -62,17 +62,31 @@ size_t WorkerPool::grow_to(size_t threads) {
 
 WorkerPool::~WorkerPool() { stop(); }
 
-bool WorkerPool::try_post(std::function<void()>& job) {
+bool WorkerPool::try_queue(std::function<void()>& job) {
+  MutexLock lock(mutex_);
+  if (stopping_) return false;
+  if (threads_ < size_.max && busy_ + queue_.size() >= threads_) {
+    const QuietSignals quiet;  // the caller may be a thread of the application
+    if (!try_start_thread() && threads_ == 0) return false;
+  }
+  queue_.push_back(std::move(job));
+  return true;
+}
+
+void WorkerPool::wake_one() {
+  std::shared_ptr<CondVar> wake;
   {
     MutexLock lock(mutex_);
-    if (stopping_) return false;
-    if (threads_ < size_.max && busy_ + queue_.size() >= threads_) {
-      const QuietSignals quiet;  // the caller may be a thread of the application
-      if (!try_start_thread() && threads_ == 0) return false;
-    }
-    queue_.push_back(std::move(job));
+    if (idle_.empty() || queue_.empty()) return;
+    wake = std::move(idle_.back());
+    idle_.pop_back();
   }
-  wake_.notify_one();
+  wake->notify_one();
+}
+
+bool WorkerPool::try_post(std::function<void()>& job) {
+  if (!try_queue(job)) return false;
+  wake_one();
   return true;
 }
 
@@ -88,34 +102,39 @@ void WorkerPool::stop() {
     MutexLock lock(mutex_);
     stopping_ = true;
     joined.swap(workers_);
+    for (const std::shared_ptr<CondVar>& wake : idle_) wake->notify_one();
   }
-  wake_.notify_all();
 }
 
-bool WorkerPool::await_job(size_t index) {
+bool WorkerPool::await_job(size_t index, const std::shared_ptr<CondVar>& wake) {
   std::optional<Runtime::TimePoint> until;
   for (bool has_lingered = false; queue_.empty() && !stopping_;) {
-    if (threads_ <= size_.kept) {
-      wake_.wait(mutex_);
-    } else if (!has_lingered) {
-      if (!until) until = runtime_.now() + kLinger;
-      has_lingered = !runtime_.wait_until(wake_, mutex_, *until);
-    } else {
+    const bool is_kept = threads_ <= size_.kept;
+    if (!is_kept && has_lingered) {
       workers_[index].is_vacant = true;
       --threads_;
       return false;
     }
+    idle_.push_back(wake);
+    if (is_kept) {
+      wake->wait(mutex_);
+    } else {
+      if (!until) until = runtime_.now() + kLinger;
+      has_lingered = !runtime_.wait_until(*wake, mutex_, *until);
+    }
+    std::erase(idle_, wake);
   }
   return !queue_.empty();
 }
 
 void WorkerPool::run(size_t index) {
+  const auto wake = std::make_shared<CondVar>();
   for (bool was_busy = false;; was_busy = true) {
     std::function<void()> job;
     {
       MutexLock lock(mutex_);
       if (was_busy) --busy_;
-      if (!await_job(index)) return;
+      if (!await_job(index, wake)) return;
       job = std::move(queue_.front());
       queue_.pop_front();
       ++busy_;

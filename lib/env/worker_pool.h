@@ -38,6 +38,9 @@ class WorkerPool {
   void post(std::function<void()> job);
   // False: `job` is left to the caller, as the pool is stopped, or has to start its only thread and cannot.
   bool try_post(std::function<void()>& job);
+  // try_post() in two steps, for a caller with a lock that the job needs: it wakes the thread after it has unlocked.
+  bool try_queue(std::function<void()>& job);
+  void wake_one();
   // For a job that somebody waits for: behind stop() it runs on the caller's thread.
   void post_or_run(std::function<void()> job);
   // Runs what is queued, then ends the threads. Idempotent.
@@ -52,13 +55,14 @@ class WorkerPool {
   void start_thread() REQUIRES(mutex_);
   bool try_start_thread() REQUIRES(mutex_);
   // Waits for a job. False: the thread is to end.
-  bool await_job(size_t index) REQUIRES(mutex_);
+  bool await_job(size_t index, const std::shared_ptr<CondVar>& wake) REQUIRES(mutex_);
   void run(size_t index);
 
   Runtime& runtime_;
   std::string name_;
   Mutex mutex_;
-  CondVar wake_;
+  // Of the threads that wait for a job. The last is woken first, as its caches are warm.
+  std::vector<std::shared_ptr<CondVar>> idle_ GUARDED_BY(mutex_);
   std::deque<std::function<void()>> queue_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
   Size size_ GUARDED_BY(mutex_);

@@ -30,22 +30,26 @@ void RoundQueue::stop() {
 }
 
 bool RoundQueue::add(OutputWait& wait) {
-  MutexLock lock(mutex_);
-  if (is_stopped_) return false;
-  Lane& lane = lanes_[wait.scope.name];
-  if (!lane.is_running) {
-    std::function<void()> job = [this, name = wait.scope.name] { run(name); };
-    lane.is_running = threads_.try_post(job);
+  bool is_queued = false;
+  {
+    MutexLock lock(mutex_);
+    if (is_stopped_) return false;
+    Lane& lane = lanes_[wait.scope.name];
+    if (!lane.is_running) {
+      std::function<void()> job = [this, name = wait.scope.name] { run(name); };
+      lane.is_running = is_queued = threads_.try_queue(job);
+    }
+    if (!lane.is_running) {
+      forget_if_idle(wait.scope.name);
+      return false;
+    }
+    ++lane.unanswered;
+    if (wait.scope.is_for_writer) ++lane.writers;
+    const bool was_busy = lane.is_application_busy();
+    lane.waits.push_back(std::move(wait));
+    if (was_busy && !lane.is_application_busy()) lane.changed.notify_one();
   }
-  if (!lane.is_running) {
-    forget_if_idle(wait.scope.name);
-    return false;
-  }
-  ++lane.unanswered;
-  if (wait.scope.is_for_writer) ++lane.writers;
-  const bool was_busy = lane.is_application_busy();
-  lane.waits.push_back(std::move(wait));
-  if (was_busy && !lane.is_application_busy()) lane.changed.notify_one();
+  if (is_queued) threads_.wake_one();
   return true;
 }
 
