@@ -1,6 +1,9 @@
 """A node's witness gives the lease up when the node's process dies. These leases would otherwise last for an hour."""
 
+import ctypes
+import os
 import secrets
+import signal
 import socket
 import time
 from pathlib import Path
@@ -25,6 +28,17 @@ def has_ended(witness):
         return "State:\tZ" in (witness / "status").read_text()
     except (FileNotFoundError, ProcessLookupError):
         return True
+
+
+def copies_of_channels(node):
+    """Of the node's sequenced-packet sockets, among which is its end of the witness's channel."""
+    pidfd_getfd, process = 438, os.pidfd_open(node.process.pid)
+    for link in Path(f"/proc/{node.process.pid}/fd").iterdir():
+        if link.is_socket() and (copy := ctypes.CDLL(None).syscall(pidfd_getfd, process, int(link.name), 0)) >= 0:
+            with socket.socket(fileno=copy) as each:
+                if each.type == socket.SOCK_SEQPACKET:
+                    yield each.detach()
+    os.close(process)
 
 
 class Witness(Case):
@@ -72,6 +86,25 @@ class Witness(Case):
     def test_bucket_with_a_mount(self):
         self.way = "mount"
         self.check_failover("bucket")
+
+    def test_the_witness_does_not_wait_until_the_kernel_has_closed_the_nodes_files(self):
+        primary, others = self.patient_cluster("etcd")
+        channels = list(copies_of_channels(primary))
+        self.assertTrue(channels)
+        for channel in channels:
+            self.addCleanup(os.close, channel)
+        primary.kill()
+        primary_of(others).write("app.db", insert(2))
+
+    def test_the_signal_of_the_nodes_end_means_nothing_from_another_process(self):
+        primary, _ = self.patient_cluster("etcd")
+        witness = witness_of(primary)
+        os.kill(int(witness.name), signal.SIGRTMAX)
+        until(lambda: "ShdPnd:\t0000000000000000" in (witness / "status").read_text())
+        primary.write("app.db", insert(2))
+        primary.stop()
+        until(lambda: has_ended(witness))
+        self.assertEqual(primary.logged("witness"), 0)
 
     def test_the_lease_passes_only_after_each_guard_has_hung_up(self):
         primary, others = self.patient_cluster("etcd")

@@ -1,10 +1,12 @@
 #include "tools/daemon/witness_process.h"
 
 #include <poll.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <csignal>
 #include <cstring>
 #include <utility>
 #include <vector>
@@ -23,14 +25,28 @@ constexpr int kGuardsEndMaxMs = 30'000;
 // The child's side. Its standard input is the channel.
 class WitnessWatch {
  public:
+  // Has the kernel tell when the main thread of `parent` ends, which it does only with the whole process. The channel
+  // closes later, after all memory is unmapped: that takes 0.1 s with 10,000 databases.
+  void watch_main_thread(pid_t parent) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGRTMAX);
+    parent_ = parent;
+    sockets_[kParent].fd = signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
+    ChildProcess::signal_at_parents_end(SIGRTMAX);
+  }
+
   // Answers the last will once the node is gone. Empty: there is none, or a message was lost.
   std::string await_end() {
-    for (;;) {
-      if (!wait(-1)) continue;
+    for (bool is_gone = false;;) {
+      if (!is_gone) wait(-1);
+      is_gone = is_gone || has_parent_ended();
       std::string text(kWitnessMessageBytesMax, '\0');
       WitnessMessage message(text);
-      const ssize_t size = recvmsg(STDIN_FILENO, &message.header, 0);
-      if (size == 0) return will_;
+      const ssize_t size = recvmsg(STDIN_FILENO, &message.header, MSG_DONTWAIT);
+      const bool is_drained = size < 0 && errno == EAGAIN;
+      if (size == 0 || (is_drained && is_gone)) return will_;
+      if (is_drained) continue;
       if (size < 0 || (message.header.msg_flags & (MSG_TRUNC | MSG_CTRUNC)) != 0) return "";
       if (const cmsghdr* rights = CMSG_FIRSTHDR(&message.header)) {
         std::memcpy(&sockets_.emplace_back().fd, CMSG_DATA(rights), sizeof(int));
@@ -42,9 +58,9 @@ class WitnessWatch {
 
   // Answers whether all guards have hung up.
   bool end_guards() {
-    sockets_.front().fd = -1;
+    sockets_[kChannel].fd = sockets_[kParent].fd = -1;
     for (const pollfd& socket : sockets_) shutdown(socket.fd, SHUT_WR);
-    for (size_t before = 0; sockets_.size() > 1;) {
+    for (size_t before = 0; sockets_.size() > kFirstGuard;) {
       if (std::exchange(before, sockets_.size()) == sockets_.size()) return false;
       wait(kGuardsEndMaxMs);
     }
@@ -52,18 +68,26 @@ class WitnessWatch {
   }
 
  private:
-  // Forgets the guards that have hung up, and answers whether the channel can be read. What a guard sends is the
-  // node's.
-  bool wait(int timeout_ms) {
+  enum : size_t { kChannel, kParent, kFirstGuard };  // places in sockets_
+
+  // Forgets the guards that have hung up. What a guard sends is the node's.
+  void wait(int timeout_ms) {
     while (poll(sockets_.data(), sockets_.size(), timeout_ms) < 0) {
       if (errno != EINTR) _exit(1);
     }
-    const bool is_readable = std::exchange(sockets_.front().revents, 0) != 0;
+    sockets_[kChannel].revents = sockets_[kParent].revents = 0;
     std::erase_if(sockets_, [](const pollfd& guard) { return guard.revents != 0 && close(guard.fd) == 0; });
-    return is_readable;
   }
 
-  std::vector<pollfd> sockets_{{STDIN_FILENO, POLLIN, 0}};  // the channel, then the guards
+  // The same signal from any other process means nothing.
+  bool has_parent_ended() const {
+    signalfd_siginfo sent{};
+    const bool is_sent = read(sockets_[kParent].fd, &sent, sizeof sent) == sizeof sent;
+    return is_sent && sent.ssi_code == SI_USER && sent.ssi_pid == static_cast<uint32_t>(parent_);
+  }
+
+  std::vector<pollfd> sockets_{{STDIN_FILENO, POLLIN, 0}, {-1, POLLIN, 0}};
+  pid_t parent_ = 0;
   std::string will_;
 };
 
@@ -72,12 +96,14 @@ bool is_dismissed() {
   return poll(&dismissal, 1, 0) != 0;
 }
 
-[[noreturn]] void be_witness(const Options& options, const WitnessChannel::Ends& ends) {
+// `parent`: the process whose main thread has forked this one; 0: an application, whose threads may end at any time.
+[[noreturn]] void be_witness(const Options& options, const WitnessChannel::Ends& ends, pid_t parent) {
   ChildProcess::detach("litefs-witness");  // a signal to the node's process group must not end both
   if (!ChildProcess::keep_only({ends.channel, ChildProcess::kSame, ChildProcess::kSame, ends.dismissal})) _exit(1);
   // The node's secrets may be root's files.
   if (!keep_thread_capabilities(capability_bit(CAP_DAC_READ_SEARCH) | (geteuid() == 0 ? ~uint64_t{0} : 0))) _exit(1);
   WitnessWatch watch;
+  if (parent != 0) watch.watch_main_thread(parent);
   const std::string will = watch.await_end();
   if (will.empty() || is_dismissed()) _exit(0);
   const std::unique_ptr<Clock> clock = system_clock();
@@ -94,8 +120,9 @@ bool is_dismissed() {
 
 std::unique_ptr<WitnessLink> fork_witness(const Options& options, const Log& log) {
   if (!WitnessLink::is_of_use(options)) return nullptr;
+  const pid_t parent = gettid() == getpid() ? getpid() : 0;
   auto channel = WitnessChannel::open([&](const WitnessChannel::Ends& ends) {
-    return ChildProcess::fork("start the node's witness", [&] { be_witness(options, ends); });
+    return ChildProcess::fork("start the node's witness", [&] { be_witness(options, ends, parent); });
   });
   if (channel.ok()) return std::make_unique<WitnessLink>(std::move(channel).value(), log);
   log.warning("if this node dies, its lease has to run out").error(channel.error());
@@ -112,7 +139,7 @@ int run_witness_of_node(std::ostream& err) {
   const Result<Options> options = read_sent_configuration(greeting.substr(1, static_cast<size_t>(size) - 1));
   const std::string answer = kWitnessMark + (options.ok() ? "" : options.error().message());
   if (send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) < 0 || !options.ok()) return 1;
-  be_witness(options.value(), {STDIN_FILENO, kWitnessDismissal});
+  be_witness(options.value(), {STDIN_FILENO, kWitnessDismissal}, 0);
 }
 
 }  // namespace litefs

@@ -2,8 +2,8 @@
 // idea is Falcon's (Leners and others, SOSP 2011): a layer beside the process knows of its death for certain.
 //
 // 1. The node sends its will at each change, and a copy of each guard's connection.
-// 2. When the node's end of the channel closes, the witness ends the connections in its place. Each guard ends its
-//    application, and hangs up.
+// 2. When the node's main thread ends, or its end of the channel closes, the witness ends the connections in its
+//    place. Each guard ends its application, and hangs up.
 // 3. The witness executes the will.
 //
 // A witness that may have missed a message is dismissed, and does nothing. If it dies with its node, as when a whole
