@@ -28,7 +28,7 @@ Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& reque
 }
 
 Result<std::string> primary_url_of(NodeClient& node) {
-  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  const Json status = TRY(node.summary());
   if (status["role"].text() == "primary") return std::string();
   std::string url = status["primary"]["url"].text();
   if (url.empty()) return Error(ErrorCode::kUnavailable, "the node is not the primary, and knows of none");

@@ -131,6 +131,8 @@ Result<NodeClient::Report> NodeClient::status(const StatusView& view, const Http
   return report;
 }
 
+Result<Json> NodeClient::summary() { return parse_answer(TRY(status(no_databases())).text); }
+
 // The node itself knows best: its configuration may name port 0, or a port that another node has taken.
 Result<std::optional<HostPort>> NodeClient::find_address() {
   if (is_remote()) return std::optional(address_);

@@ -48,6 +48,8 @@ class NodeClient {
   Result<Report> status(const StatusView& view, const HttpPatience& patience = {});
   // The JSON of the node alone.
   static StatusView no_databases() { return {.json = true, .pattern = "/"}; }
+  // That JSON, parsed.
+  Result<Json> summary();
 
   // By HTTP, with the errors of blocking_http.h.
   Status connect(BlockingHttp& http);

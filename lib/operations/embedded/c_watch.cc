@@ -33,7 +33,7 @@ bool leads(const Json& status) {
 
 // A node that leads after the call has begun has every commit that was confirmed before.
 Result<Position> position_on_primary(LibraryContext& operation, const std::string& name) {
-  const Json own = TRY(parse_answer(TRY(operation.node.status(NodeClient::no_databases())).text));
+  const Json own = TRY(operation.node.summary());
   if (leads(own)) return operation.access().position(name, true);
   const std::string url = own["primary"]["url"].text();
   if (url.empty()) return Error(ErrorCode::kUnavailable, "this node knows no primary");
@@ -216,7 +216,7 @@ Result<following::FeedRequest> feed_request_of(const litefs_follow_request* give
 // ---- incidents ----
 
 Status tell_incidents(NodeClient& node, litefs_incident_function each, void* context) {
-  const Situation situation = read_situation(TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text)));
+  const Situation situation = read_situation(TRY(node.summary()));
   for (const TimelineEvent& event : situation.timeline) {
     if (event.severity == Severity::kRoutine) continue;
     const litefs_incident out{sizeof out,         event.id,

@@ -29,7 +29,7 @@ class KeptRestorer {
       return Error(ErrorCode::kInvalid, "files are restored to their own names; 'litefs kept export' takes another");
     if (!is_files_) TRY(check_database_name(name_));
     NodeClient& node = context_.node;
-    const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+    const Json status = TRY(node.summary());
     if (status["role"].text() != "primary") return send_to_primary(status["primary"]["url"].text());
     const std::vector<KeptCopy> before = TRY(list_kept_copies(files_, node));
     if (node.is_remote()) {

@@ -20,7 +20,7 @@ Status make_folders_as_node(FileSystem& place, const std::string& path, Operatio
 }  // namespace
 
 Result<SharedDirectory> find_databases_directory(FileSystem& files, NodeClient& node) {
-  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  const Json status = TRY(node.summary());
   const std::string mount = status["mount"].text();
   if (mount.empty()) return SharedDirectory{.path = databases_dir(node.data_dir())};
   return SharedDirectory{.path = TRY(files.exists(mount + "/.lag")) ? mount : ""};

@@ -48,10 +48,6 @@ Result<PastRequest> request_of_range(CliCall& call) {
   return PastRequest{since, until, call.values("table")};
 }
 
-Result<Json> status_of_node(NodeClient& node) {
-  return parse_answer(TRY(node.status(NodeClient::no_databases())).text);
-}
-
 // A database's name, or the path of its file. A word that is both is a name.
 std::string name_of_database(CliCall& call, const std::string& word) {
   namespace fs = std::filesystem;
@@ -63,7 +59,7 @@ std::string name_of_database(CliCall& call, const std::string& word) {
     roots = {config.value().options.program.serve.dir, config.value().options.fuse_dir};
   if (Result<NodeClient> node = call.node(); node.ok() && !node.value().is_remote()) {
     roots.push_back(databases_dir(node.value().data_dir()));
-    const Result<Json> status = status_of_node(node.value());
+    const Result<Json> status = node.value().summary();
     if (status.ok()) roots.push_back(status.value()["mount"].text());
   }
   const std::string path = fs::weakly_canonical(absolute_path(word), unknown);

@@ -34,7 +34,7 @@ Result<int> page_command(CliCall& call) {
   if (life.count() == 0 || life > kPageLinkLifeMax)
     return call.wrong_value("-expires: a link lasts from 1ms to 24h; 'litefs token new' makes longer tokens");
   NodeClient node = TRY(call.node());
-  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  const Json status = TRY(node.summary());
   const std::string tls = status["security"]["tls"].text();
   const bool has_tls = !tls.empty() && tls != "off";
   std::string link = (has_tls ? "https://" : "http://") + TRY(page_address(node, status)).text() + "/";

@@ -62,7 +62,7 @@ Status take_halt_lock(CliCall& call) {
                      " is no database on a mount of litefs, or of a 'litefs serve' that forwards writes");
   }
   NodeClient node = TRY(call.node());
-  const Json status = TRY(parse_answer(TRY(node.status(NodeClient::no_databases())).text));
+  const Json status = TRY(node.summary());
   // Containers that pass the lease at each write keep it while they have the lock.
   const bool passes_lease =
       !is_mounted && status["lease"]["type"].text() == "bucket" && !status["lease"]["forwarding"].is_object();
