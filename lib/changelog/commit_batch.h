@@ -28,4 +28,13 @@ struct CommitBatch {
   size_t bytes = 0;  // of all records
 };
 
+// Pages that an open transaction has written into the WAL. They may never be committed, or not with these bytes.
+struct SpilledPages {
+  // No more frames are read at once than hold so many bytes of pages.
+  static constexpr size_t kReadBytes = 224u << 10;
+
+  Bytes pages{};        // each by append_record_page(), with a gap of 1
+  uint32_t frames = 0;  // of the transaction, that have been read by now
+};
+
 }  // namespace litefs

@@ -17,7 +17,7 @@ constexpr size_t kRecordMagicBytes = 4;
 constexpr uint8_t kVersion = 1;
 // Above the longest header: 9 numbers of at most 10 bytes, fixed fields, members, extension.
 constexpr size_t kHeaderBytesMax = 128 + 8 * RecordHeader::kGroupMembersMax + RecordHeader::kExtensionBytesMax;
-constexpr size_t kPageHeadBytesMax = 10 + 1 + 8 + 10;
+constexpr size_t kPageHeadBytesMax = RecordPageHead::kBytesMax;
 constexpr size_t kRecordHashBytes = 8;
 
 static_assert(RecordReader::kWindowBytes >= kHeaderBytesMax);
@@ -119,6 +119,30 @@ class RecordHashState {
   XXH3_state_t* state_;
 };
 
+void append_record_page(Bytes& out, Pgno gap, const EncodedPage& page) {
+  ByteWriter writer(out);
+  writer.varint(gap);
+  writer.u8(static_cast<uint8_t>(page.encoding));
+  writer.le64(page.hash.value);
+  writer.varint(page.bytes.size());
+  writer.bytes(page.bytes);
+}
+
+std::optional<RecordPageHead> RecordPageHead::parse(ByteView bytes) {
+  ByteReader in(bytes, "page of a change record");
+  RecordPageHead head;
+  const Result<uint64_t> length = [&]() -> Result<uint64_t> {
+    head.gap = TRY(in.varint());
+    head.gap_bytes = in.offset();
+    head.encoding = TRY(in.u8());
+    head.hash.value = TRY(in.le64());
+    return in.varint();
+  }();
+  if (!length.ok() || length.value() > kPageBytesMax || head.gap == 0) return std::nullopt;
+  head.total_bytes = in.offset() + static_cast<size_t>(length.value());
+  return head;
+}
+
 RecordTrailer RecordTrailer::load(const uint8_t* bytes) {
   return RecordTrailer{Checksum{load_le64(bytes)}, load_le64(bytes + 8)};
 }
@@ -176,12 +200,7 @@ void RecordEncoder::add_encoded(const EncodedPage& page) {
   CHECK_GT(page.pgno, last_pgno_);
   CHECK_LE(page.pgno, size_after_);
   CHECK_NE(page.pgno, page_of_lock_bytes(page_size_));
-  ByteWriter out(buffer_);
-  out.varint(page.pgno - last_pgno_);
-  out.u8(static_cast<uint8_t>(page.encoding));
-  out.le64(page.hash.value);
-  out.varint(page.bytes.size());
-  out.bytes(page.bytes);
+  append_record_page(buffer_, page.pgno - last_pgno_, page);
   last_pgno_ = page.pgno;
 }
 
@@ -231,6 +250,12 @@ Result<RecordHeader> read_record_header(RecordSource& record) {
 Result<RecordHeader> decode_record_header(ByteView first_bytes) {
   ByteReader in(first_bytes, "change record header");
   return decode_header(in);
+}
+
+Result<size_t> record_header_bytes(ByteView first_bytes) {
+  ByteReader in(first_bytes, "change record header");
+  TRY(decode_header(in));
+  return in.offset();
 }
 
 Status verify_record(RecordSource& source, Bytes& scratch) {

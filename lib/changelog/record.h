@@ -81,6 +81,22 @@ struct EncodedPage {
   ByteView bytes;  // valid until the reader is used again
 };
 
+// Appends a page as a record has it. `gap`: the difference to the number of the page before.
+void append_record_page(Bytes& out, Pgno gap, const EncodedPage& page);
+
+// What stands before a page's bytes in a record.
+struct RecordPageHead {
+  static constexpr size_t kBytesMax = 10 + 1 + 8 + 10;
+  uint64_t gap = 0;
+  size_t gap_bytes = 0;
+  uint8_t encoding = 0;
+  Checksum hash;
+  size_t total_bytes = 0;  // of the head and the page
+
+  // Nothing: `bytes` are too few, or begin with the end mark or with no page.
+  static std::optional<RecordPageHead> parse(ByteView bytes);
+};
+
 // The trailer of a record.
 struct RecordTrailer {
   static constexpr size_t kBytes = 16;
@@ -151,6 +167,8 @@ class MemoryRecordSource final : public RecordSource {
 // RecordReader's.
 Result<RecordHeader> decode_record_header(ByteView first_bytes);
 Result<RecordHeader> read_record_header(RecordSource& record);
+// Where the first page begins.
+Result<size_t> record_header_bytes(ByteView first_bytes);
 
 // Reads the whole record and compares its hash: kCorrupt when it differs. `scratch` becomes as
 // large as the record, RecordReader::kWindowBytes at most, and holds the last bytes that were read.

@@ -2,6 +2,7 @@
 
 #include "db/apply/page_repair.h"
 #include "db/capture/group_commit.h"
+#include "db/capture/spill_reader.h"
 #include "db/lifecycle/lifecycle.h"
 #include "db/lifecycle/log_repair.h"
 #include "db/lifecycle/mount_sharing.h"
@@ -103,6 +104,7 @@ CaptureGate& Database::gate() { return parts_->gate; }
 PreparedCommit& Database::commit() { return parts_->commit; }
 ReplicaFiles& Database::replica() { return parts_->replica; }
 PageReader& Database::pages() { return parts_->pages; }
+SpillReader Database::spill() { return {state_, parts_->files}; }
 Divergence& Database::divergence() { return parts_->divergence; }
 SnapshotReceiver& Database::snapshot() { return parts_->snapshot; }
 IncomingRecords& Database::records() { return parts_->records; }

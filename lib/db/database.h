@@ -44,6 +44,7 @@ class Proposals;
 class Removal;
 class ReplicaFiles;
 class SnapshotReceiver;
+class SpillReader;
 class SuperJournal;
 class WalCapture;
 class WalIndexUse;
@@ -115,6 +116,7 @@ class Database {
   PreparedCommit& commit();
   ReplicaFiles& replica();
   PageReader& pages();
+  SpillReader spill();
   Divergence& divergence();
   SnapshotReceiver& snapshot();
   IncomingRecords& records();

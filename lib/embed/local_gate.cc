@@ -2,6 +2,7 @@
 
 #include "db/apply/replica_files.h"
 #include "db/capture/capture_gate.h"
+#include "db/capture/spill_reader.h"
 #include "env/file.h"
 #include "node/database_catalog.h"
 #include "node/forward/forwarding.h"
@@ -160,6 +161,7 @@ Status LocalGate::before_index_unlink() { return TRY(database())->gate().before_
 
 void LocalGate::write_locked(bool restarts_wal) {
   write_locked_ = true;
+  spilled_bytes_.store(0, std::memory_order_relaxed);
   Database* const opened = opened_;
   if (!restarts_wal || !opened) return;
   if (const Status captured = opened->foreign_writes().capture_before_wal_restarts(); !captured.ok())
@@ -201,7 +203,19 @@ Status LocalGate::commit(const CommitCall& call, std::function<Status()> check_w
   return {};
 }
 
+// Nobody watches the WAL while all its writers tell of their commits.
+void LocalGate::count_spilled(size_t bytes) {
+  Database* const opened = opened_;
+  if (!write_locked_ || !opened) return;
+  // SQLite's lock keeps it to one writer.
+  const uint64_t spilled_bytes = spilled_bytes_.load(std::memory_order_relaxed) + bytes;
+  spilled_bytes_.store(spilled_bytes, std::memory_order_relaxed);
+  const bool has_a_read_more = spilled_bytes % SpilledPages::kReadBytes < bytes;
+  if (spilled_bytes >= SpillReader::kLargeBytes && has_a_read_more) opened->spill().announce();
+}
+
 Result<bool> LocalGate::before_write(FileKind kind, uint64_t offset_bytes, ByteView data) {
+  if (kind == FileKind::kWal) count_spilled(data.size());
   if (kind != FileKind::kJournal && kind != FileKind::kDatabase) return false;
   if (kind == FileKind::kDatabase && checkpoint_ == Checkpoint::kDrained) return false;
   TRY(TRY(database())->gate().before_write(kind, offset_bytes, data));

@@ -1,7 +1,8 @@
 // The gate to a database whose node runs in this process.
 //
-// It keeps no replicated state: only whether a writer of this process holds WAL_WRITE. One gate may serve all open
-// files of a database, or a single call. Thread rule: any thread. Nothing is called under mutex_.
+// It keeps no replicated state: only whether a writer of this process holds WAL_WRITE, and how much it has written. One
+// gate may serve all open files of a database, or a single call. Thread rule: any thread. Nothing is called under
+// mutex_.
 #pragma once
 
 #include <atomic>
@@ -61,12 +62,14 @@ class LocalGate final : public OwnerGate {
   Status ask_before_unlink(const FileName& file, bool sync);
   std::shared_ptr<CommitSignal> signal();
   void notify_commit(const std::shared_ptr<Database>& database);
+  void count_spilled(size_t bytes);
 
   EmbeddedNode& node_;
   const std::string name_;
   const For who_;
   std::atomic<Database*> opened_{nullptr};  // database_, for what each call asks
   std::atomic<bool> write_locked_{false};
+  std::atomic<uint64_t> spilled_bytes_{0};  // written to -wal by that writer
   // SQLite's locks keep it to one connection. It moves nothing that was committed after it had begun: so the database
   // is asked before the first page that it writes, and not before each.
   enum class Checkpoint { kNone, kBegun, kDrained };

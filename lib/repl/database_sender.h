@@ -120,6 +120,9 @@ class DatabaseSender {
   const std::string& name() const { return name_; }
   DatabaseId id() const { return id_; }
   State state() const { return state_; }
+  uint32_t stream_id() const { return stream_id_; }
+  // For AheadSender.
+  RecordWriter& records() { return records_; }
   const Position& latest() const { return latest_; }
   TxId received() const { return received_; }
   TxId durable() const { return durable_; }

@@ -1,4 +1,5 @@
 repl_sources = files(
+  'ahead_sender.cc',
   'database_sender.cc',
   'introduction.cc',
   'page_exchange.cc',
@@ -11,6 +12,7 @@ repl_sources = files(
   'replica_link.cc',
   'replica_session.cc',
   'sender_set.cc',
+  'sent_ahead.cc',
   'snapshot_transfer.cc',
   'turn_link.cc',
   'wire.cc',

@@ -266,6 +266,10 @@ void PeerServer::committed(const std::string& name, const std::shared_ptr<const 
   for (const auto& session : sessions_) session->committed(name, batch);
 }
 
+void PeerServer::spilled(const std::string& name) {
+  for (const auto& session : sessions_) session->spilled(name);
+}
+
 void PeerServer::permissions_changed(const std::string& name) {
   for (const auto& session : sessions_) session->permissions_changed(name);
 }

@@ -50,6 +50,7 @@ class PeerServer final : private PrimarySession::Owner {
   bool has_peers() const { return has_peers_; }
   // See PrimarySession::committed.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
+  void spilled(const std::string& name);
   void permissions_changed(const std::string& name);
   // See DatabaseSender::want_sync.
   void want_sync(const std::string& name, TxId through);

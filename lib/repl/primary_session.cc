@@ -72,6 +72,7 @@ Status PrimarySession::dispatch(const wire::Frame& frame) {
       if (frame.type == FrameType::kAck) return senders_->on_ack(TRY(wire::Ack::parse(frame.payload)));
       if (frame.type == FrameType::kSums) return senders_->on_sums(TRY(wire::Sums::parse(frame.payload)));
       if (frame.type == FrameType::kLogHeld) return senders_->on_log_held(TRY(wire::LogHeld::parse(frame.payload)));
+      if (frame.type == FrameType::kAhead) return senders_->on_ahead(TRY(wire::Ahead::parse(frame.payload)));
       if (frame.type == FrameType::kDatabaseRefused) {
         return senders_->on_database_refused(TRY(wire::DatabaseRefused::parse(frame.payload)));
       }
@@ -236,6 +237,10 @@ Status PrimarySession::on_goodbye(const wire::Goodbye& said) {
 void PrimarySession::committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch) {
   // Before that, what is committed will be in the source's list.
   if (is_streaming()) senders_->committed(name, batch);
+}
+
+void PrimarySession::spilled(const std::string& name) {
+  if (is_streaming()) senders_->spilled(name);
 }
 
 void PrimarySession::want_sync(const std::string& name, TxId through) {

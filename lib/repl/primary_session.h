@@ -76,6 +76,8 @@ class PrimarySession final : private PrimaryHandshake::Listener {
   // Records were appended to the log of database `name` (told in order, and only once they can be
   // read from it). A name or id that is new begins a new database.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
+  // An open transaction of this database may have pages for PrimarySource::read_spilled().
+  void spilled(const std::string& name);
   // The source has others for this database now.
   void permissions_changed(const std::string& name);
   void want_sync(const std::string& name, TxId through);

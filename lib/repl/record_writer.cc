@@ -24,6 +24,17 @@ void RecordWriter::record_sent(const RecordPlace& place) {
   CHECK(follows(place));
   sent_ = place.after;
   record_bytes_sent_ = 0;
+  forget_ahead();
+}
+
+bool RecordWriter::send_ahead(uint32_t stream_id, ByteView pages) {
+  CHECK(!is_within_record());
+  if (!ahead_) ahead_ = std::make_unique<SentAhead>();
+  if (ahead_->is_full()) return false;
+  const uint64_t offset_bytes = ahead_->size_bytes();
+  const Bytes news = ahead_->add(pages);
+  if (!news.empty()) link_.send(wire::Ahead{.stream_id = stream_id, .offset_bytes = offset_bytes, .bytes = news});
+  return true;
 }
 
 Status RecordWriter::send_piece(uint32_t stream_id, const FeedChunk& chunk, const FeedPiece& piece) {
@@ -42,11 +53,18 @@ Status RecordWriter::send_piece(uint32_t stream_id, const FeedChunk& chunk, cons
     out.ends = record_bytes_sent_ == piece.place.record_bytes;
     const TxId txid = piece.place.after.txid;
     const bool is_held = held_.stream_id == stream_id && held_.txid == txid && record_bytes_sent_ <= held_.bytes;
-    if (is_held && !out.begins && !out.ends) {
-      source_.record_progressed(name_, out.record_bytes);
+    wire::LogSplice splice;
+    if (ahead_ && out.record_bytes > wire::kLargeRecordBytes) splice = ahead_->splice(out.bytes);
+    splice.stream_id = stream_id;
+    if (out.begins || out.ends || (!is_held && splice.parts.empty())) {
+      write_piece(out, txid, chunk.owner);
+      continue;
+    }
+    source_.record_progressed(name_, out.record_bytes);
+    if (is_held) {
       link_.send(wire::LogHeld{.stream_id = stream_id, .txid = txid, .bytes = out.bytes.size()});
     } else {
-      write_piece(out, txid, chunk.owner);
+      link_.send(splice);
     }
   }
   if (piece.ends()) record_sent(piece.place);

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "repl/replica_link.h"
+#include "repl/sent_ahead.h"
 
 namespace litefs {
 
@@ -38,7 +39,15 @@ class RecordWriter {
   // On a new stream the replica has heard of no commit and no sync.
   void stream_begun() { commit_sent_ = sync_sent_ = TxId(); }
   // The next stream begins with a record's first piece.
-  void stream_ended() { record_bytes_sent_ = 0; }
+  void stream_ended() {
+    record_bytes_sent_ = 0;
+    forget_ahead();
+  }
+
+  // Writes SpilledPages::pages, between two records. The next record leaves them out. False: no more fit.
+  bool send_ahead(uint32_t stream_id, ByteView pages);
+  // The next record leaves nothing out.
+  void forget_ahead() { ahead_.reset(); }
 
   // Pieces that the replica has of that record on that stream are left out.
   void replica_holds(const wire::LogHeld& held) { held_ = held; }
@@ -64,8 +73,9 @@ class RecordWriter {
   Position sent_;
   uint64_t record_bytes_sent_ = 0;  // of a record that is not whole yet
   wire::LogHeld held_;
-  size_t queued_bytes_max_ = 0;  // no more of the queue is this database's records from memory
-  uint64_t queue_end_ = 0;       // the stream's bytes_written() at which they have all left
+  std::unique_ptr<SentAhead> ahead_;  // null: nothing has been sent ahead of the next record
+  size_t queued_bytes_max_ = 0;       // no more of the queue is this database's records from memory
+  uint64_t queue_end_ = 0;            // the stream's bytes_written() at which they have all left
   TxId commit_;
   TxId commit_sent_;
   TxId sync_wanted_;

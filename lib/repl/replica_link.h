@@ -33,6 +33,7 @@ class ReplicaLink {
   void set_peer(NodeIdentity peer) { peer_ = std::move(peer); }
   void set_peer_software(wire::Software software) { peer_.software = std::move(software); }
   void set_version(uint64_t version) { version_ = version; }
+  bool knows(wire::FrameType type) const { return wire::is_known_in(version_, type); }
   int64_t now_ms() const { return now_ms_; }
   void set_now_ms(int64_t now_ms) { now_ms_ = now_ms; }
 

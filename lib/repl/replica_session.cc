@@ -122,6 +122,8 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
   switch (frame.type) {
     case FrameType::kLog: return on_log(TRY(wire::LogPiece::parse(payload)));
     case FrameType::kLogHeld: return on_log_held(TRY(wire::LogHeld::parse(payload)));
+    case FrameType::kAhead: return on_ahead(TRY(wire::Ahead::parse(payload)));
+    case FrameType::kLogSplice: return on_log_splice(TRY(wire::LogSplice::parse(payload)));
     case FrameType::kDatabase: return on_database(TRY(wire::Database::parse(payload)));
     case FrameType::kPermissions: return on_permissions(TRY(wire::DatabasePermissions::parse(payload)));
     case FrameType::kSnapshotBegin: return on_snapshot_begin(TRY(wire::SnapshotBegin::parse(payload)));
@@ -290,6 +292,21 @@ Status ReplicaSession::on_log_held(const wire::LogHeld& held) {
   return {};
 }
 
+Status ReplicaSession::on_ahead(const wire::Ahead& ahead) {
+  const Entry& e = *TRY(entry(ahead.stream_id, Stage::kLog, "AHEAD"));
+  if (e.record_missing != 0) return protocol_error("AHEAD within a record of " + e.name);
+  if (!e.refused) databases_.ahead(e.name, ahead);
+  return {};
+}
+
+Status ReplicaSession::on_log_splice(const wire::LogSplice& splice) {
+  Entry& e = *TRY(entry(splice.stream_id, Stage::kLog, "LOG_SPLICE"));
+  if (splice.piece_bytes() >= e.record_missing) return protocol_error("LOG_SPLICE beyond a record of " + e.name);
+  e.record_missing -= splice.piece_bytes();
+  if (!e.refused) databases_.log_piece(e.name, IncomingPiece{.bytes = {}, .splice = &splice});
+  return {};
+}
+
 Status ReplicaSession::on_commit(const wire::Commit& commit) {
   Entry& e = *TRY(entry(commit.stream_id, Stage::kLog, "COMMIT"));
   if (e.record_missing != 0) return protocol_error("COMMIT within a record of " + e.name);
@@ -420,6 +437,10 @@ void ReplicaSession::want_database(const wire::DatabaseHeld& held) {
 
 void ReplicaSession::tell_held(const wire::LogHeld& held) {
   if (phase_ == Phase::kStreaming) send(held);
+}
+
+void ReplicaSession::decline_ahead(uint32_t stream_id) {
+  if (phase_ == Phase::kStreaming) send(wire::Ahead{.stream_id = stream_id});
 }
 
 void ReplicaSession::tell_synced(uint64_t stamp) {

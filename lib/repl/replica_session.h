@@ -69,6 +69,8 @@ class ReplicaSession {
   void want_database(const wire::DatabaseHeld& held);
   // The sink has the beginning of the record that is coming.
   void tell_held(const wire::LogHeld& held);
+  // The sink keeps nothing of what has come ahead of that stream's next record.
+  void decline_ahead(uint32_t stream_id);
   void tell_synced(uint64_t stamp = 0);
   void want_handoff();
   void tell(const wire::Turn& turn);
@@ -140,6 +142,8 @@ class ReplicaSession {
   Status on_permissions(const wire::DatabasePermissions& said);
   Status on_log(const wire::LogPiece& piece);
   Status on_log_held(const wire::LogHeld& held);
+  Status on_ahead(const wire::Ahead& ahead);
+  Status on_log_splice(const wire::LogSplice& splice);
   Status on_commit(const wire::Commit& commit);
   Status on_snapshot_begin(const wire::SnapshotBegin& begin);
   Status on_sums_wanted(wire::SumsWanted wanted);

@@ -101,6 +101,13 @@ void SenderSet::committed(const std::string& name, const std::shared_ptr<const C
   add_sender({.name = name, .id = batch->id, .position = batch->after, .commit = batch->commit}, nullptr);
 }
 
+void SenderSet::spilled(const std::string& name) {
+  if (!ahead_.is_wanted()) return;
+  begin_put_off(name);
+  auto found = senders_.find(name);
+  if (found != senders_.end()) ahead_.spilled(*found->second);
+}
+
 void SenderSet::want_sync(const std::string& name, TxId through) {
   begin_put_off(name);
   auto found = senders_.find(name);
@@ -144,6 +151,13 @@ Status SenderSet::on_log_held(const wire::LogHeld& held) {
     return Error(ErrorCode::kCorrupt, "LOG_HELD: a stream id that was never given");
   auto found = by_stream_id_.find(held.stream_id);
   if (found != by_stream_id_.end()) found->second->replica_holds(held);
+  return {};
+}
+
+Status SenderSet::on_ahead(const wire::Ahead& ahead) {
+  if (ahead.stream_id >= next_stream_id_ || !ahead.bytes.empty())
+    return Error(ErrorCode::kCorrupt, "AHEAD: a stream id that was never given, or bytes from a replica");
+  ahead_.declined(ahead.stream_id);
   return {};
 }
 
@@ -216,6 +230,7 @@ void SenderSet::run_turns() {
     ++turns_;
     sender->take_turn();
   }
+  if (!link_.is_closed() && turns_ == 0 && link_.has_room_for_bulk()) ahead_.take_turn();
   running_turns_ = false;
 }
 
@@ -226,6 +241,7 @@ void SenderSet::tick() {
     if (sender->state() == DatabaseSender::State::kOver) over.push_back(sender->name());
   }
   for (const std::string& name : over) remove_sender(name);
+  ahead_.tick();
 }
 
 void SenderSet::fill_heartbeat(wire::Heartbeat& beat) {

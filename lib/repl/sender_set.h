@@ -15,6 +15,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "repl/ahead_sender.h"
 #include "repl/database_sender.h"
 
 namespace litefs {
@@ -36,6 +37,7 @@ class SenderSet final : private SenderOwner {
   bool begin_next_slice();
   // See the functions of these names in PrimarySession.
   void committed(const std::string& name, const std::shared_ptr<const CommitBatch>& batch);
+  void spilled(const std::string& name);
   void want_sync(const std::string& name, TxId through);
   void permissions_changed(const std::string& name);
 
@@ -43,6 +45,7 @@ class SenderSet final : private SenderOwner {
   Status on_ack(const wire::Ack& ack);
   Status on_sums(wire::Sums sums);
   Status on_log_held(const wire::LogHeld& held);
+  Status on_ahead(const wire::Ahead& ahead);
   Status on_database_refused(const wire::DatabaseRefused& said);
   Status on_database_wanted(const wire::DatabaseWanted& wanted);
 
@@ -81,6 +84,7 @@ class SenderSet final : private SenderOwner {
   // Those that have something to tell or to do at the next heartbeat: the others may be many.
   std::unordered_set<DatabaseSender*> restless_;
   std::unordered_map<uint32_t, DatabaseSender*> by_stream_id_;
+  AheadSender ahead_{context_, by_stream_id_};
   uint32_t next_stream_id_ = 1;
   std::deque<DatabaseSender*> waiting_for_turn_;
   size_t wanted_without_room_ = 0;  // DATABASE_WANTED in a row that met a full queue

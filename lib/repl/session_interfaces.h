@@ -163,6 +163,7 @@ class PrimarySource {
  public:
   using FeedDone = std::function<void(Result<std::unique_ptr<LogFeed>>)>;
   using SnapshotDone = std::function<void(Result<SnapshotStart>)>;
+  using SpilledDone = std::function<void(SpilledPages)>;
 
   virtual ~PrimarySource() = default;
 
@@ -188,6 +189,10 @@ class PrimarySource {
   // `compares`: only pages that differ from the replica's are to be sent, so the feed asks for its
   // sums. kNotFound: there is no such database (any more).
   virtual void start_snapshot(const std::string& name, bool compares, SnapshotDone done) = 0;
+  // Pages of the open transaction that follows `after`, behind its first `frames` frames. Answers the same `frames`
+  // if there are none now. Only a source that calls PrimarySession::spilled() is asked.
+  virtual void read_spilled(const std::string& /*name*/, const Position& /*after*/, uint32_t /*frames*/,
+                            const SpilledDone& /*done*/) {}
 
   // Before replica_joined(). An error: a replica that holds these databases is refused.
   virtual Status check_replica(const NodeIdentity&, const std::map<std::string, wire::DatabaseHeld>&) { return {}; }
@@ -255,6 +260,7 @@ struct IncomingPiece {
   std::optional<TxId> commit = std::nullopt;  // records through this one may be applied
   ByteView bytes;                             // valid during the call
   uint64_t held_bytes = 0;                    // in place of bytes: so many, which the sink has said that it holds
+  const wire::LogSplice* splice = nullptr;    // in place of bytes; valid during the call
 };
 
 class ReplicaSession;
@@ -272,6 +278,8 @@ class DatabaseSink {
   // Of the primary's file: behind database_started, and when they change.
   virtual void permissions(const std::string& /*name*/, const Permissions&) {}
   virtual void log_piece(const std::string& name, const IncomingPiece& piece) = 0;
+  // Between two records. A sink that cannot keep the bytes calls ReplicaSession::decline_ahead().
+  virtual void ahead(const std::string& /*name*/, const wire::Ahead&) {}
   virtual void commit(const std::string& /*name*/, const wire::Commit&) {}
   virtual void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) = 0;
   // Within a copy that compares: the answer goes to ReplicaSession::answer_sums; where there will be

@@ -68,7 +68,9 @@ std::optional<size_t> known_payload_max(uint8_t type) {
     case FrameType::kPing:
     case FrameType::kGoodbye: return kSmallFrameMax;
     case FrameType::kDatabasesHeld: return kPageBytesMax + kSmallFrameMax;
+    case FrameType::kAhead:
     case FrameType::kLog: return kLogPieceMax + 32;
+    case FrameType::kLogSplice: return 2 * kLogPieceMax;
     case FrameType::kTurn: return kTurnPieceMax + kSmallFrameMax;
     case FrameType::kSnapshotData: return kSnapshotPieceMax + 8;
     case FrameType::kHeartbeat:

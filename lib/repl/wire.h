@@ -73,6 +73,11 @@
 //   13 TURN both ways: wire_turn.h
 //   16 LOG_HELD both ways
 //        v stream id, v last TXID of the record that is under way, v bytes (at least 1)
+//   17 AHEAD both ways
+//        v stream id, v offset, bytes (to 256 KiB; opaque to the replica, which sends none)
+//   18 LOG_SPLICE p→r
+//        v stream id, v count (1 to 32768), count × (v length of own bytes, v offset and v length (at least 1) of bytes
+//        that came in AHEAD), str all own bytes. Those that are left over end the piece, which has up to 256 KiB
 //   80 PERMISSIONS (+) p→r
 //        v stream id, u32 uid, u32 gid, u32 mode (to 0777) of the primary's file; behind DATABASE, and when they change
 //   81 to 83, and the kinds 4 and 5: wire_cluster.h
@@ -121,6 +126,12 @@
 // A replica may apply a record once it is committed: flag 4, or a commit TXID (of flag 8 or a
 // COMMIT) that reaches it. It acknowledges the record as soon as its log has it.
 //
+// Between two records the primary may send pages of an open transaction in AHEAD, except to a read replica. The replica
+// appends the bytes to those that it keeps for the stream. Offset 0 discards those first, and so does the end of a
+// record or of the stream. In the next record, if it is longer than kLargeRecordBytes, LOG_SPLICE may take the place of
+// each piece except the first and the last. A replica that cannot keep the bytes answers AHEAD, and the primary stops
+// using them. One that cannot put a piece together, or then finds the record's hash wrong, says DATABASE_REFUSED.
+//
 // Each side sends a HEARTBEAT each second; the primary's lists the databases whose position or
 // commit TXID changed since its last one. A side that hears nothing for 10 seconds ends the
 // connection. An ACK may come late for a stream id that is over and is then ignored.
@@ -158,6 +169,10 @@ inline bool was_promoted_since(Epoch there, Epoch here) { return there.value >= 
 inline constexpr size_t kFrameHeaderBytes = 5;
 inline constexpr size_t kSnapshotPieceMax = 1u << 20;
 inline constexpr size_t kLogPieceMax = 256u << 10;
+// A replica writes a longer record to its disk as it comes.
+inline constexpr uint64_t kLargeRecordBytes = 1u << 20;
+// What a replica keeps of AHEAD for one stream.
+inline constexpr uint64_t kAheadBytesMax = uint64_t{4} << 30;
 inline constexpr size_t kFramePayloadMax = kSnapshotPieceMax + 16;
 inline constexpr size_t kNameBytesMax = 1024;
 inline constexpr size_t kTextBytesMax = 1024;
@@ -190,6 +205,8 @@ enum class FrameType : uint8_t {
   kSoftware = 0x12,
   kTurn = 0x13,
   kLogHeld = 0x16,
+  kAhead = 0x17,
+  kLogSplice = 0x18,
   kPermissions = 0x80,
   kCommit = 0x81,
   kHandoff = 0x82,
@@ -363,6 +380,32 @@ struct LogHeld {
 
   void append_to(Bytes& out) const;
   static Result<LogHeld> parse(ByteView payload);
+};
+
+struct Ahead {
+  uint32_t stream_id = 0;
+  uint64_t offset_bytes = 0;
+  ByteView bytes{};  // of the payload that was parsed
+
+  void append_to(Bytes& out) const;
+  static Result<Ahead> parse(ByteView payload);
+};
+
+struct LogSplice {
+  // The next `own_bytes` of `own`, then a stretch of what came in AHEAD.
+  struct Part {
+    uint64_t own_bytes = 0;
+    uint64_t ahead_offset_bytes = 0;
+    uint64_t ahead_bytes = 0;
+  };
+  uint32_t stream_id = 0;
+  std::vector<Part> parts{};
+  Bytes own{};
+
+  // Of the piece that it stands for.
+  size_t piece_bytes() const;
+  void append_to(Bytes& out) const;
+  static Result<LogSplice> parse(ByteView payload);
 };
 
 struct SnapshotBegin {

@@ -6,6 +6,7 @@
 namespace litefs::wire {
 namespace {
 
+constexpr size_t kSplicePartsMax = 32768;
 constexpr uint8_t kLogBegins = 1;
 constexpr uint8_t kLogEnds = 2;
 constexpr uint8_t kLogCommitted = 4;
@@ -102,6 +103,68 @@ Result<LogHeld> LogHeld::parse(ByteView payload) {
   if (held.bytes == 0) return bad("LOG_HELD", "no bytes");
   TRY(at_end(r, "LOG_HELD"));
   return held;
+}
+
+void Ahead::append_to(Bytes& out) const {
+  FrameWriter w(out, FrameType::kAhead);
+  w.varint(stream_id);
+  w.varint(offset_bytes);
+  w.bytes(bytes);
+}
+
+Result<Ahead> Ahead::parse(ByteView payload) {
+  ByteReader r(payload, "AHEAD");
+  Ahead ahead;
+  ahead.stream_id = TRY(get_stream_id(r, "AHEAD"));
+  ahead.offset_bytes = TRY(r.varint());
+  ahead.bytes = payload.subspan(r.offset());
+  if (ahead.bytes.size() > kLogPieceMax || ahead.offset_bytes > kAheadBytesMax - ahead.bytes.size())
+    return bad("AHEAD", "too many bytes");
+  return ahead;
+}
+
+size_t LogSplice::piece_bytes() const {
+  size_t bytes = own.size();
+  for (const Part& part : parts) bytes += part.ahead_bytes;
+  return bytes;
+}
+
+void LogSplice::append_to(Bytes& out) const {
+  FrameWriter w(out, FrameType::kLogSplice);
+  w.varint(stream_id);
+  w.varint(parts.size());
+  for (const Part& part : parts) {
+    w.varint(part.own_bytes);
+    w.varint(part.ahead_offset_bytes);
+    w.varint(part.ahead_bytes);
+  }
+  w.varint(own.size());
+  w.bytes(own);
+}
+
+Result<LogSplice> LogSplice::parse(ByteView payload) {
+  ByteReader r(payload, "LOG_SPLICE");
+  LogSplice splice;
+  splice.stream_id = TRY(get_stream_id(r, "LOG_SPLICE"));
+  uint64_t own_bytes = 0;
+  const uint64_t count = TRY(r.varint());
+  if (count == 0 || count > kSplicePartsMax) return bad("LOG_SPLICE", "no parts, or too many");
+  splice.parts.resize(count);
+  for (Part& part : splice.parts) {
+    part.own_bytes = TRY(r.varint());
+    part.ahead_offset_bytes = TRY(r.varint());
+    part.ahead_bytes = TRY(r.varint());
+    if (part.own_bytes > kLogPieceMax || part.ahead_bytes == 0 || part.ahead_bytes > kLogPieceMax ||
+        part.ahead_offset_bytes > kAheadBytesMax - part.ahead_bytes)
+      return bad("LOG_SPLICE", "a part is out of range");
+    own_bytes += part.own_bytes;
+  }
+  if (TRY(r.varint()) != r.remaining()) return bad("LOG_SPLICE", "its own bytes have another length");
+  const ByteView own = payload.subspan(r.offset());
+  splice.own.assign(own.begin(), own.end());
+  if (own_bytes > own.size() || splice.piece_bytes() > kLogPieceMax)
+    return bad("LOG_SPLICE", "its parts make no piece");
+  return splice;
 }
 
 void SnapshotBegin::append_to(Bytes& out) const {

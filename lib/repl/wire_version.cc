@@ -14,6 +14,8 @@ uint64_t first_version_with(FrameType type) {
     case FrameType::kReferral:
     case FrameType::kRelayState:
     case FrameType::kPing:
+    case FrameType::kAhead:
+    case FrameType::kLogSplice:
     case FrameType::kLogHeld: return 4;
     case FrameType::kTurn: return 3;
     case FrameType::kSoftware: return 2;
@@ -58,8 +60,10 @@ Result<Software> Software::parse(ByteView payload) {
   return software;
 }
 
+bool is_known_in(uint64_t version, FrameType type) { return first_version_with(type) <= version; }
+
 bool is_known_in(uint64_t version, ByteView frame) {
-  return first_version_with(static_cast<FrameType>(frame[kFrameHeaderBytes - 1])) <= version;
+  return is_known_in(version, static_cast<FrameType>(frame[kFrameHeaderBytes - 1]));
 }
 
 std::string no_common_version(const std::string& older, const std::string& newer) {

@@ -11,7 +11,7 @@
 //   2        0.2.0             12 SOFTWARE (+) both ways, once, after the WELCOME of a replica
 //                                   str the sender's release, str the commit that it was built from
 //   3        0.3.0             13 TURN (wire_turn.h)
-//   4        0.5.0             all of wire_relay.h; 16 LOG_HELD
+//   4        0.5.0             all of wire_relay.h; 16 LOG_HELD, 17 AHEAD, 18 LOG_SPLICE
 //
 // A frame of a released version never changes its bytes or its meaning. A new frame gets a new version, and sessions
 // send it only on connections of that version or a later one. A release speaks the version of the release before it.
@@ -37,6 +37,7 @@ struct Software {
   static Result<Software> parse(ByteView payload);
 };
 
+bool is_known_in(uint64_t version, FrameType type);
 // Whether a node that speaks `version` knows the frame that `frame` begins with.
 bool is_known_in(uint64_t version, ByteView frame);
 

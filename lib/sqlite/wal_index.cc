@@ -184,6 +184,31 @@ Status store_backfill_attempted(File& shm, uint32_t frame) {
   return shm.write_at(kInfoOffset + offsetof(RawCheckpointInfo, backfill_attempted), word);
 }
 
+Result<uint32_t> last_entered_frame(File& shm, uint32_t max_frame) {
+  const auto has_entry = [&shm](uint32_t frame) -> Result<bool> {
+    const uint32_t place = (frame + kBlockEntries - kFirstBlockEntries - 1) % kBlockEntries;
+    uint8_t entry[sizeof(Pgno)] = {};
+    TRY(shm.read_at(uint64_t{block_of(frame)} * kWalIndexBlockBytes + place * sizeof entry, entry));
+    return load_le32(entry) != 0;
+  };
+  // A block's entries have no gap. Those of the next block count only if this one is full.
+  uint32_t last = max_frame;
+  while (last < UINT32_MAX - 2 * kBlockEntries && TRY(has_entry(last + 1))) {
+    uint32_t end = kFirstBlockEntries + block_of(++last) * kBlockEntries;
+    if (TRY(has_entry(end))) {
+      last = end;
+      continue;
+    }
+    while (end - last > 1) {
+      const uint32_t middle = last + (end - last) / 2;
+      const bool is_entered = TRY(has_entry(middle));
+      (is_entered ? last : end) = middle;
+    }
+    break;
+  }
+  return last;
+}
+
 Status note_unseen_writers(File& shm) {
   const uint8_t mark[] = {1};
   return shm.write_at(kUnseenWritersOffset, mark);

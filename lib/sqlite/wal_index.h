@@ -74,6 +74,10 @@ struct WalCheckpointInfo {
 Status reset_backfill(File& shm);
 Status store_backfill_attempted(File& shm, uint32_t frame);
 
+// The last of the frames behind `max_frame` that have entries; `max_frame` if there are none. These are the frames of
+// the open transaction. They may also be those of the last one, if it was not committed and nothing was appended since.
+Result<uint32_t> last_entered_frame(File& shm, uint32_t max_frame);
+
 // The poison of the fence: gives both header copies in the file a version that no SQLite knows, with a valid checksum,
 // so that every connection that maps this file answers SQLITE_CANTOPEN at its next statement. Answers what the header
 // said before; nothing where it said nothing valid. kBusy: a writer publishes faster than this can be done.

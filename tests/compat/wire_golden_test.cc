@@ -199,6 +199,9 @@ TEST_CASE("the frames of a snapshot have the bytes of the release") {
   check_frame(wire::SnapshotEnd{.stream_id = 2, .consistent_at = kGoldenPosition},
               "0c000000090203ac028877665544332211");
   check_frame(wire::LogHeld{.stream_id = 2, .txid = TxId{7}, .bytes = 300}, "04000000160207ac02");
+  check_frame(wire::Ahead{.stream_id = 2, .offset_bytes = 300, .bytes = kGoldenPiece}, "060000001702ac02e1e2e3");
+  check_frame(wire::LogSplice{.stream_id = 2, .parts = {{1, 300, 7}}, .own = {0xe1, 0xe2}},
+              "0900000018020101ac020702e1e2");
   check_frame(wire::SumsWanted{.stream_id = 4, .question = {.of_pages = false, .ranges = {0, 1, 700, 70000}}},
               "0a0000000e0400040001bb05b49d04");
   check_frame(wire::SumsWanted{.stream_id = 4, .question = {.of_pages = true, .ranges = {9}}}, "040000000e04010109");

@@ -66,6 +66,8 @@ Result<Bytes> transcribe_frame(const wire::Frame& frame) {
     case FrameType::kDatabaseWanted: return transcribe_as<DatabaseWanted>(frame.payload);
     case FrameType::kSoftware: return transcribe_as<Software>(frame.payload);
     case FrameType::kLogHeld: return transcribe_as<LogHeld>(frame.payload);
+    case FrameType::kAhead: return transcribe_as<Ahead>(frame.payload);
+    case FrameType::kLogSplice: return transcribe_as<LogSplice>(frame.payload);
     case FrameType::kTurn: return transcribe_as<Turn>(frame.payload);
     case FrameType::kPermissions: return transcribe_as<DatabasePermissions>(frame.payload);
     case FrameType::kCommit: return transcribe_as<Commit>(frame.payload);
@@ -203,8 +205,9 @@ class CheckingSink final : public ReplicaSink, public DatabaseSink, public Repli
     Open& open = open_.at(name);
     CHECK(!open.copies && piece.begins == (open.missing_bytes == 0));
     if (piece.begins) open.missing_bytes = piece.record_bytes;
-    CHECK_LE(piece.bytes.size(), open.missing_bytes);
-    open.missing_bytes -= piece.bytes.size();
+    const uint64_t bytes = piece.splice ? piece.splice->piece_bytes() : piece.bytes.size() + piece.held_bytes;
+    CHECK_LE(bytes, open.missing_bytes);
+    open.missing_bytes -= bytes;
     CHECK_EQ(piece.ends, open.missing_bytes == 0);
     if (piece.ends) session_->applied(name, TxId{6}, TxId{5});
   }

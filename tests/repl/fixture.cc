@@ -1,5 +1,6 @@
 #include "repl/fixture.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 
@@ -262,6 +263,58 @@ Position TestPrimary::commit_large(const std::string& name, size_t pages) {
     encoder.add_page(p, page, page_hash(p, page), {});
     db.log->append_large(encoder.take()).value();
   }
+  return finish_large(name, db, header, encoder);
+}
+
+void TestPrimary::spill(const std::string& name, const std::vector<Pgno>& pgnos) {
+  MutexLock lock(mutex_);
+  auto& frames = databases_.at(name).frames;
+  for (const Pgno pgno : pgnos) {
+    Bytes page(4096);
+    // Every other one can be compressed, each to another length.
+    const size_t random_bytes = pgno % 2 == 0 ? page.size() : 3000 + random_() % 500;
+    for (size_t i = 0; i < random_bytes; i += 8) store_le64(page.data() + i, random_());
+    const auto frame = std::find_if(frames.begin(), frames.end(), [&](const auto& one) { return one.first == pgno; });
+    (frame == frames.end() ? frames.emplace_back() : *frame) = {pgno, std::move(page)};
+  }
+  thread_.loop().post([this, name] { server_->spilled(name); });
+}
+
+void TestPrimary::roll_back(const std::string& name) {
+  MutexLock lock(mutex_);
+  databases_.at(name).frames.clear();
+}
+
+void TestPrimary::read_spilled(const std::string& name, const Position& after, uint32_t frames,
+                               const SpilledDone& done) {
+  ++spill_reads;
+  MutexLock lock(mutex_);
+  const Db& db = databases_.at(name);
+  SpilledPages spilled{.frames = frames > db.frames.size() ? 0 : frames};
+  const size_t end = std::min(db.frames.size(), spilled.frames + SpilledPages::kReadBytes / 4096);
+  for (; db.position == after && spilled.frames < end; ++spilled.frames) {
+    const auto& [pgno, page] = db.frames[spilled.frames];
+    Bytes bytes;
+    const PageEncoding encoding = codec_.encode(page, {}, bytes);
+    append_record_page(spilled.pages, 1, {pgno, encoding, page_hash(pgno, page), bytes});
+  }
+  thread_.loop().post([spilled, done] { done(spilled); });
+}
+
+Position TestPrimary::commit_spilled(const std::string& name) {
+  MutexLock lock(mutex_);
+  Db& db = databases_.at(name);
+  const std::map<Pgno, Bytes> pages(db.frames.begin(), db.frames.end());
+  db.frames.clear();
+  const RecordHeader header = header_locked(db, 4096, pages.rbegin()->first);
+  RecordEncoder encoder(codec_, header);
+  db.log->begin_large().value();
+  for (const auto& [pgno, page] : pages) encoder.add_page(pgno, page, page_hash(pgno, page), {});
+  return finish_large(name, db, header, encoder);
+}
+
+Position TestPrimary::finish_large(const std::string& name, Db& db, const RecordHeader& header,
+                                   RecordEncoder& encoder) {
   Checksum after{random_() | 1};
   encoder.finish(after);
   db.log->append_large(encoder.take()).value();

@@ -103,6 +103,10 @@ class TestPrimary final : public PrimarySource {
   Position commit(const std::string& name, size_t bytes = 512);
   // One transaction too large for memory, appended in pieces of a page.
   Position commit_large(const std::string& name, size_t pages);
+  // An open transaction writes these pages, of 4 KiB and with new bytes. A page that it has already is overwritten.
+  void spill(const std::string& name, const std::vector<Pgno>& pgnos);
+  void roll_back(const std::string& name);
+  Position commit_spilled(const std::string& name);
   void drop(const std::string& name);
   Position position(const std::string& name);
   // Forgets the log, as retention would.
@@ -116,6 +120,7 @@ class TestPrimary final : public PrimarySource {
 
   std::atomic<int> snapshots{0};
   std::atomic<int> feeds{0};
+  std::atomic<int> spill_reads{0};
   std::atomic<size_t> snapshot_bytes{100};
   // What a snapshot that compares asks, in order, before its bytes; what was answered.
   std::vector<ChecksumRequest> questions;
@@ -136,6 +141,7 @@ class TestPrimary final : public PrimarySource {
   std::unique_ptr<LogHold> hold_log(const std::string& name, DatabaseId id, TxId after) override;
   void open_feed(const std::string& name, DatabaseId id, const Position& position, FeedDone done) override;
   void start_snapshot(const std::string& name, bool compares, SnapshotDone done) override;
+  void read_spilled(const std::string& name, const Position& after, uint32_t frames, const SpilledDone& done) override;
   void replica_joined(const NodeIdentity& replica) override;
   void replica_left(const NodeIdentity& replica, const Status& why) override;
   void replica_acked(NodeId replica, const std::string& name, TxId received, TxId durable) override;
@@ -152,11 +158,14 @@ class TestPrimary final : public PrimarySource {
     Position position{};
     std::unique_ptr<ChangeLog> log;
     bool dropped = false;
+    std::vector<std::pair<Pgno, Bytes>> frames{};  // of the open transaction
   };
 
   PrimaryDatabase describe(const std::string& name, const Db& db);
   Db& db_locked(const std::string& name) REQUIRES(mutex_);
   RecordHeader header_locked(const Db& db, size_t page_size, uint32_t pages) REQUIRES(mutex_);
+  Position finish_large(const std::string& name, Db& db, const RecordHeader& header, RecordEncoder& encoder)
+      REQUIRES(mutex_);
   void tell(const std::string& name, const Db& db, CommitBatch batch) REQUIRES(mutex_);
 
   TestPrimaryOptions options_;
@@ -182,6 +191,7 @@ class TestPrimary final : public PrimarySource {
 struct TestReplicaOptions {
   NodeIdentity identity{.cluster_id = 0, .node = NodeId{2}, .epoch = Epoch{0}, .hostname = "two", .url = ""};
   ReplicaConnectorOptions connector{.times = {}, .backoff_min_ms = 10, .backoff_max_ms = 50};
+  size_t verified_bytes_max = 1u << 20;  // a record up to this is kept and verified whole
 };
 
 class TestReplica final : public ReplicaSink, public DatabaseSink {
@@ -195,6 +205,7 @@ class TestReplica final : public ReplicaSink, public DatabaseSink {
     int differences = 0;  // of them
     Position primary{};   // by heartbeat
     Position consistent_at{};
+    Bytes ahead{};
   };
 
   explicit TestReplica(const TestReplicaOptions& options = {}, std::shared_ptr<LogSink> sink = null_log_sink());
@@ -218,6 +229,7 @@ class TestReplica final : public ReplicaSink, public DatabaseSink {
   // In place of an answer of sums that are their own place in it.
   std::function<void(ReplicaSession&, uint32_t stream_id, const ChecksumRequest&)> on_question;
   bool hold_acks = false;
+  bool declines_ahead = false;
   bool syncs = true;  // what it acknowledges
   std::atomic<int> sessions{0};
   std::atomic<int> ended{0};
@@ -233,6 +245,7 @@ class TestReplica final : public ReplicaSink, public DatabaseSink {
   Status session_welcomed(ReplicaSession& session, const wire::Welcome& welcome) override;
   void database_started(const DatabaseStart& start) override;
   void log_piece(const std::string& name, const IncomingPiece& piece) override;
+  void ahead(const std::string& name, const wire::Ahead& ahead) override;
   void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) override;
   void sums_wanted(const std::string& name, const ChecksumRequest& question) override;
   void snapshot_piece(const std::string& name, ByteView bytes) override;
@@ -254,6 +267,7 @@ class TestReplica final : public ReplicaSink, public DatabaseSink {
   };
   std::map<std::string, uint32_t> stream_ids_;  // loop thread: of each database's present start
   std::set<std::string> refused_;               // loop thread: wanted again when their stream has ended
+  Result<Bytes> put_together(const std::string& name, const wire::LogSplice& splice);
   Status record_complete(const std::string& name, const Partial& record, uint64_t bytes);
   void refuse_database(const std::string& name, const Error& why);
 

@@ -5,7 +5,6 @@ namespace litefs::test {
 
 namespace {
 
-constexpr size_t kHeadBytes = 1u << 20;  // a record up to this is kept and verified whole
 constexpr size_t kTailBytes = RecordTrailer::kBytes;
 
 // A long record's beginning and end; the middle is not asked for.
@@ -117,11 +116,39 @@ void TestReplica::refuse_database(const std::string& name, const Error& why) {
   session_->refuse_database(stream_ids_[name], why.message());
 }
 
+void TestReplica::ahead(const std::string& name, const wire::Ahead& ahead) {
+  if (declines_ahead) return session_->decline_ahead(ahead.stream_id);
+  signal_.change([&] {
+    Bytes& kept = dbs[name].ahead;
+    if (ahead.offset_bytes == 0) kept.clear();
+    if (ahead.offset_bytes == kept.size()) kept.insert(kept.end(), ahead.bytes.begin(), ahead.bytes.end());
+  });
+}
+
+Result<Bytes> TestReplica::put_together(const std::string& name, const wire::LogSplice& splice) {
+  const Bytes kept = db(name).ahead;
+  ByteReader own(splice.own, "own bytes");
+  Bytes piece;
+  ByteWriter out(piece);
+  for (const wire::LogSplice::Part& part : splice.parts) {
+    if (part.ahead_offset_bytes + part.ahead_bytes > kept.size()) return Error(ErrorCode::kBusy, "pages are missing");
+    out.bytes(TRY(own.bytes(part.own_bytes)));
+    out.bytes(ByteView(kept).subspan(part.ahead_offset_bytes, part.ahead_bytes));
+  }
+  out.bytes(TRY(own.bytes(own.remaining())));
+  return piece;
+}
+
 void TestReplica::log_piece(const std::string& name, const IncomingPiece& piece) {
+  if (piece.splice) {
+    const Result<Bytes> bytes = put_together(name, *piece.splice);
+    return bytes.ok() ? log_piece(name, {.bytes = bytes.value()}) : refuse_database(name, bytes.error());
+  }
+  if (piece.ends) signal_.change([&] { dbs[name].ahead.clear(); });
   Partial& p = partial_[name];
   if (piece.begins) p = Partial{};
   p.bytes += piece.bytes.size();
-  size_t room = kHeadBytes - std::min(kHeadBytes, p.head.size());
+  size_t room = options_.verified_bytes_max - std::min(options_.verified_bytes_max, p.head.size());
   ByteView kept = piece.bytes.first(std::min(room, piece.bytes.size()));
   p.head.insert(p.head.end(), kept.begin(), kept.end());
   p.tail.insert(p.tail.end(), piece.bytes.begin(), piece.bytes.end());
@@ -183,6 +210,9 @@ void TestReplica::snapshot_end(const std::string& name, const Position& consiste
 void TestReplica::database_ended(const std::string& name, wire::EndReason, const std::string&) {
   partial_.erase(name);
   applied_.erase(name);
+  signal_.change([&] {
+    if (dbs.contains(name)) dbs[name].ahead.clear();
+  });
   if (refused_.erase(name) == 0) return;
   const Db db = this->db(name);
   session_->want_database({.name = name, .id = db.id, .position = db.position});

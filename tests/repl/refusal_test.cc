@@ -1,4 +1,6 @@
 // What a primary and a replica do with peers that are wrong, silent or broken.
+#include <numeric>
+
 #include "repl/fixture.h"
 #include "test.h"
 
@@ -157,6 +159,26 @@ TEST_CASE("a primary speaks the highest version that its replica knows, and send
     CHECK(agreed == std::min(theirs, wire::kVersionMax));
     CHECK(peer.payload(wire::FrameType::kSoftware).has_value() == (theirs >= 2));
   }
+}
+
+TEST_CASE("a replica of version 3 gets no pages ahead") {
+  TempDir dir;
+  TestPrimary primary(dir.path());
+  primary.commit("a");
+  wire::Hello hello = stranger();
+  hello.version_max = 3;
+  RawPeer peer(primary.address());
+  peer.say_hello(hello);
+  REQUIRE(peer.wait_frame(wire::FrameType::kLog));
+  std::vector<Pgno> pgnos(1000);
+  std::iota(pgnos.begin(), pgnos.end(), 1);
+  primary.spill("a", pgnos);
+  primary.status();  // the session has heard of them
+  primary.commit_spilled("a");
+  REQUIRE(peer.wait_heard(pgnos.size() * 3500));
+  CHECK(primary.spill_reads == 0);
+  CHECK_FALSE(peer.payload(wire::FrameType::kAhead));
+  CHECK_FALSE(peer.payload(wire::FrameType::kLogSplice));
 }
 
 TEST_CASE("a replica of the release whose protocol had no number is told to upgrade") {

@@ -56,6 +56,8 @@ std::vector<Bytes> sample_frames() {
   wire::SnapshotData{.stream_id = 2, .bytes = piece}.append_head_to(out.emplace_back());
   out.back().insert(out.back().end(), piece.begin(), piece.end());
   add(wire::LogHeld{.stream_id = 2, .txid = TxId{7}, .bytes = 300});
+  add(wire::Ahead{.stream_id = 2, .offset_bytes = 70000, .bytes = piece});
+  add(wire::LogSplice{.stream_id = 2, .parts = {{0, 70000, 4108}, {2, 0, 300}}, .own = {1, 2, 3}});
   add(wire::SnapshotEnd{.stream_id = 2, .consistent_at = kPosition});
   add(wire::DatabaseEnd{.stream_id = 2, .reason = wire::EndReason::kFailed, .text = "disk"});
   add(wire::DatabasePermissions{.stream_id = 2, .permissions = {.uid = 1000, .gid = 65534, .mode = 0640}});
@@ -115,6 +117,8 @@ Result<Bytes> parse_again(const wire::Frame& frame) {
     case wire::FrameType::kHandoff: return again(wire::Handoff::parse(frame.payload));
     case wire::FrameType::kSoftware: return again(wire::Software::parse(frame.payload));
     case wire::FrameType::kLogHeld: return again(wire::LogHeld::parse(frame.payload));
+    case wire::FrameType::kAhead: return again(wire::Ahead::parse(frame.payload));
+    case wire::FrameType::kLogSplice: return again(wire::LogSplice::parse(frame.payload));
     case wire::FrameType::kTurn: return again(wire::Turn::parse(frame.payload));
     case wire::FrameType::kSourceState: return again(wire::SourceState::parse(frame.payload));
     case wire::FrameType::kReferral: return again(wire::Referral::parse(frame.payload));
@@ -183,7 +187,8 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
     auto type = static_cast<wire::FrameType>(bytes[4]);
     ByteView payload = ByteView(bytes).subspan(wire::kFrameHeaderBytes);
     // The bytes of a piece have no structure; what is cut there shows when pieces are put together.
-    bool ends_in_bytes = type == wire::FrameType::kLog || type == wire::FrameType::kSnapshotData;
+    bool ends_in_bytes =
+        type == wire::FrameType::kLog || type == wire::FrameType::kSnapshotData || type == wire::FrameType::kAhead;
     // Their last fields came later, and have so many bytes here.
     const std::map<wire::FrameType, size_t> later = {
         {wire::FrameType::kHello, 2}, {wire::FrameType::kWelcome, 10}, {wire::FrameType::kHeartbeat, 1}};
@@ -199,6 +204,27 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
                     type == wire::FrameType::kSoftware || type >= wire::FrameType::kCommit || ends_in_bytes;
     CHECK(parse_again({.type = type, .payload = longer}).ok() == may_grow);
   }
+}
+
+TEST_CASE("a splice makes one piece, of bytes that it has or that may have come ahead") {
+  const auto is_taken = [](const auto& frame) {
+    Bytes bytes;
+    frame.append_to(bytes);
+    return frame.parse(ByteView(bytes).subspan(wire::kFrameHeaderBytes)).ok();
+  };
+  const auto splice = [](std::vector<wire::LogSplice::Part> parts) {
+    return wire::LogSplice{.stream_id = 1, .parts = std::move(parts), .own = {1, 2}};
+  };
+  CHECK(is_taken(splice({{2, wire::kAheadBytesMax - 1, 1}})));
+  CHECK(is_taken(splice({{0, 0, wire::kLogPieceMax - 2}})));
+  CHECK_FALSE(is_taken(splice({})));
+  CHECK_FALSE(is_taken(splice({{0, 0, 0}})));
+  CHECK_FALSE(is_taken(splice({{2, 0, 1}, {1, 0, 1}})));
+  CHECK_FALSE(is_taken(splice({{UINT64_MAX, 0, 1}, {1, 0, 1}})));
+  CHECK_FALSE(is_taken(splice({{0, 0, wire::kLogPieceMax - 1}})));
+  CHECK_FALSE(is_taken(splice({{0, 0, UINT64_MAX}})));
+  CHECK_FALSE(is_taken(splice({{0, wire::kAheadBytesMax, 1}})));
+  CHECK_FALSE(is_taken(wire::Ahead{.stream_id = 1, .offset_bytes = wire::kAheadBytesMax, .bytes = as_bytes("x")}));
 }
 
 TEST_CASE("flipped bits and random bytes never harm a decoder") {

@@ -81,6 +81,22 @@ TEST_CASE("a writer that died between the copies leaves no valid header to write
   CHECK(WalIndexHeader::parse(index.header_bytes())->max_frame == 70);
 }
 
+TEST_CASE("the entries behind the last commit end where the open transaction does") {
+  Index index;
+  for (uint32_t frame = 1; frame <= 9000; ++frame) {
+    index.writer->append(frame, frame).value();
+    if (frame % 1000 > 160 && frame > 10) continue;
+    REQUIRE(last_entered_frame(*index.shm, 0).value() == frame);
+    REQUIRE(last_entered_frame(*index.shm, frame - 1).value() == frame);
+    REQUIRE(last_entered_frame(*index.shm, frame).value() == frame);
+  }
+  // Later blocks keep what a rollback has left.
+  index.writer->clean_above(100);
+  CHECK(last_entered_frame(*index.shm, 100).value() == 100);
+  index.writer->append(101, 7).value();
+  CHECK(last_entered_frame(*index.shm, 100).value() == 101);
+}
+
 TEST_CASE("the newest frame of a page is found, within its bounds") {
   std::mt19937_64 random(test_seed());
   Index index;

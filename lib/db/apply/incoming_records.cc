@@ -156,6 +156,13 @@ void IncomingRecords::suspend_large() {
   incoming_.reset();
 }
 
+Result<std::unique_ptr<File>> IncomingRecords::open_scratch() {
+  const std::string path = paths_.meta() + "/ahead";
+  std::unique_ptr<File> file = TRY(env_.files.open(path, OpenMode::kCreate));
+  TRY(env_.files.remove(path));
+  return file;
+}
+
 Status IncomingRecords::append_large(ByteView piece) {
   CaptureLock lock(state_.mutex);
   if (!incoming_)

@@ -36,6 +36,8 @@ class IncomingRecords {
   void abort_large();
   // As abort_large(), but keeps what has come.
   void suspend_large();
+  // An empty file without a name, for pages that come ahead of their record. Takes no mutex.
+  Result<std::unique_ptr<File>> open_scratch();
 
   // Whether neither a record nor a copy has come in part.
   bool is_idle() REQUIRES(capture_mutex) { return !incoming_ && !snapshot_.is_loading(); }

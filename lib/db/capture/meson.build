@@ -9,6 +9,7 @@ db_sources += files(
   'page_reader.cc',
   'page_sources.cc',
   'prepared_commit.cc',
+  'spill_reader.cc',
   'super_journal.cc',
   'transaction_recorder.cc',
   'unseen_journal.cc',

@@ -156,6 +156,7 @@ class WalTail {
   // Published frames of the last drain whose checksum was wrong: SQLite's own recovery would lose them.
   uint32_t unchecked_frames() const { return unchecked_frames_; }
   File* wal() { return wal_.get(); }
+  File* shm() { return shm_.get(); }
   bool has_wal() const { return wal_ != nullptr; }
   // Whether this is the WAL, or the index, that was followed.
   bool has_followed(const FileInfo& file);

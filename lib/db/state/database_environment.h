@@ -49,6 +49,8 @@ class DatabaseObserver {
   virtual void committed(const std::string& name, CommitBatch batch) = 0;
   // Whether a replica's database is to call that, too.
   virtual bool has_followers() { return false; }
+  // An open transaction may have written many frames (db/capture/spill_reader.h).
+  virtual void spilled(const std::string&) {}
   // State or detail changed.
   virtual void changed(const std::string& name) = 0;
   // The position was set, by these transactions; none where it is the same (capture mutex held).

@@ -46,6 +46,10 @@ void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
   });
 }
 
+void DatabaseRelay::spilled(const std::string& name) {
+  if (peers_->has_peers()) loop_->post([&peers = *peers_, name] { peers.spilled(name); });
+}
+
 void DatabaseRelay::send_commits() {
   std::map<std::string, CommitBatch> commits;
   {

@@ -41,6 +41,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   // DatabaseObserver
   void committed(const std::string& name, CommitBatch batch) override;
   bool has_followers() override { return peers_->has_peers(); }
+  void spilled(const std::string& name) override;
   void changed(const std::string& name) override;
   void moved(const std::string& name, std::span<const TransactionInfo> steps) override;
   void state_kept() override;

@@ -1,5 +1,6 @@
 #include "node/primary/primary_role.h"
 
+#include "db/capture/spill_reader.h"
 #include "db/state/history.h"
 #include "node/core/version.h"
 
@@ -95,6 +96,15 @@ void PrimaryRole::start_snapshot(const std::string& name, bool compares, Snapsho
     return;
   }
   start_snapshot_feed(threads_, std::move(database), compares, std::move(done));
+}
+
+void PrimaryRole::read_spilled(const std::string& name, const Position& after, uint32_t frames,
+                               const SpilledDone& done) {
+  threads_.workers.post([database = store_.find(name), after, frames, done, &loop = threads_.loop] {
+    auto spilled = std::make_shared<SpilledPages>(SpilledPages{.frames = frames});
+    if (database) *spilled = database->spill().read(after, frames);
+    loop.post([spilled, done] { done(std::move(*spilled)); });
+  });
 }
 
 // The session has logged it. Should this node be started again, it asks the replica whether it has become the primary.

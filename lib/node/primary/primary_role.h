@@ -68,6 +68,7 @@ class PrimaryRole final : public PrimarySource {
   std::unique_ptr<LogHold> hold_log(const std::string& name, DatabaseId id, TxId after) override;
   void open_feed(const std::string& name, DatabaseId id, const Position& position, FeedDone done) override;
   void start_snapshot(const std::string& name, bool compares, SnapshotDone done) override;
+  void read_spilled(const std::string& name, const Position& after, uint32_t frames, const SpilledDone& done) override;
   Status check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) override {
     return owner_->check_replica(replica, held);
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "db/capture/capture_gate.h"
+#include "db/capture/spill_reader.h"
 #include "db/lifecycle/lifecycle.h"
 #include "env/worker_pool.h"
 
@@ -61,6 +62,7 @@ struct TailPoller::Followed {
   int64_t last_new_ns = 0;
   int64_t polled_ns = 0;
   int64_t not_before_ns = 0;  // after a failure
+  int64_t spill_look_ns = 0;  // when to look for a large open transaction; 0: nothing was written since the last look
   bool failing = false;
   int watch = -1;
   bool has_file = false;  // that tells of commits
@@ -134,6 +136,11 @@ void TailPoller::activate(Followed& followed, int64_t last_new_ns) {
   active_.push_back(&followed);
 }
 
+void TailPoller::was_written(Followed& followed, int64_t now_ns) {
+  activate(followed, now_ns);
+  if (followed.spill_look_ns == 0) followed.spill_look_ns = now_ns + kIdleAfterNs;
+}
+
 void TailPoller::take_new() {
   std::set<std::shared_ptr<Database>> touched, watched;
   decltype(signals_) signals;
@@ -154,7 +161,7 @@ void TailPoller::take_new() {
     followed(database).by_others = true;
     touched.insert(database);
   }
-  for (const std::shared_ptr<Database>& database : touched) activate(followed(database), clock_.monotonic_ns());
+  for (const std::shared_ptr<Database>& database : touched) was_written(followed(database), clock_.monotonic_ns());
 }
 
 // Whether there is a file to watch.
@@ -245,15 +252,21 @@ bool TailPoller::poll_notified() {
 // Whether an active database goes on being polled: it stops when nothing has come for a while.
 bool TailPoller::still_active(Followed& followed) {
   const int64_t now_ns = clock_.monotonic_ns();
-  if (now_ns - followed.last_new_ns <= kIdleAfterNs) return true;
+  if (now_ns - followed.last_new_ns <= kIdleAfterNs) {
+    if (now_ns < followed.spill_look_ns) return true;
+    followed.spill_look_ns = now_ns + kIdleAfterNs;
+    followed.database->spill().announce_if_large();
+    return true;
+  }
+  const bool may_have_spilled = std::exchange(followed.spill_look_ns, 0) != 0;
   followed.has_file = false;
   if (followed.all_notified() || followed.database->is_resting()) return false;
   // Arm first, then look once more: what came in between raises no event.
   followed.has_file = arm(followed);
   Result<bool> polled = poll_at_rest(*followed.database);
+  if (may_have_spilled) followed.database->spill().announce_if_large();
   if (!polled.ok() || !polled.value()) return false;
-  disarm(followed);
-  followed.last_new_ns = now_ns;
+  was_written(followed, now_ns);
   return true;
 }
 
@@ -299,7 +312,7 @@ void TailPoller::take_writes(const std::vector<int>& written) {
   // The event comes before the transaction is published, so it is followed by polls for a while.
   for (int watch : written) {
     auto fired = watches_.find(watch);
-    if (fired != watches_.end() && !fired->second->all_notified()) activate(*fired->second, now_ns);
+    if (fired != watches_.end() && !fired->second->all_notified()) was_written(*fired->second, now_ns);
   }
   if (!written.empty() || now_ns < next_look_ns_) return;
   next_look_ns_ = now_ns + kWatchMaxMs * 1'000'000LL;

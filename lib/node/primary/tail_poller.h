@@ -8,6 +8,8 @@
 // Only what an application may be writing is followed, and only what is active is looked at while others sleep: so a
 // database that nobody uses costs nothing here, however many there are.
 //
+// While a database is polled, the thread looks every 50 ms for a large open transaction (db/capture/spill_reader.h).
+//
 // The thread does the capturing. A database whose poll fails is polled again after a pause; the failure is logged once.
 // Thread rule: everything from any thread; a signal may outlive the poller.
 #pragma once
@@ -70,6 +72,7 @@ class TailPoller {
   Followed& followed(const std::shared_ptr<Database>& database);
   void take_new();
   void activate(Followed& followed, int64_t last_new_ns);
+  void was_written(Followed& followed, int64_t now_ns);
   bool is_gated(Followed& followed, int64_t now_ns);
   bool poll(Followed& followed);
   bool poll_active();

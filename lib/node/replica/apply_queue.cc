@@ -4,12 +4,11 @@
 
 #include "db/apply/incoming_records.h"
 #include "db/lifecycle/lifecycle.h"
+#include "node/replica/ahead_file.h"
 
 namespace litefs {
 namespace {
 
-// A record larger than this goes to the disk as it comes.
-constexpr uint64_t kRecordInMemoryMax = 1u << 20;
 constexpr int64_t kApplyDelayMs = 2;
 // On a standby, and in a stream of commits that wait.
 constexpr int64_t kBatchApplyDelayMs = 10;
@@ -42,6 +41,32 @@ void ApplyQueue::forget_records() {
   sync_ = TxId();
   partial_ = Bytes();
   large_ = false;
+  drop_ahead();
+}
+
+// On a worker, as closing a large file takes time.
+void ApplyQueue::drop_ahead() {
+  if (ahead_) strand_->post([ahead = std::move(ahead_)]() mutable { ahead.reset(); });
+}
+
+void ApplyQueue::add(const wire::Ahead& ahead) {
+  if (ahead.offset_bytes == 0) drop_ahead();
+  if (ahead.bytes.empty()) return;
+  if (!ahead_) ahead_ = std::make_shared<AheadFile>([db = database_] { return db->records().open_scratch(); });
+  auto bytes = std::make_shared<Bytes>(ahead.bytes.begin(), ahead.bytes.end());
+  run({.bytes = bytes->size(), .brings_data = true},
+      [this, file = ahead_, bytes, offset_bytes = ahead.offset_bytes, start = start_](Database&) {
+        if (!file->append(offset_bytes, *bytes)) threads_.loop.post([this, start] { listener_.lost_ahead(start); });
+        return Status();
+      });
+}
+
+void ApplyQueue::add_splice(const wire::LogSplice& splice) {
+  run({.bytes = splice.piece_bytes(), .brings_data = true},
+      [file = ahead_, splice = std::make_shared<wire::LogSplice>(splice)](Database& database) -> Status {
+        if (!file) return Error(ErrorCode::kCorrupt, "a record refers to pages that have not come ahead of it");
+        return database.records().append_large(TRY(file->piece_of(*splice)));
+      });
 }
 
 bool ApplyQueue::add_record(Bytes record) {
@@ -57,11 +82,12 @@ bool ApplyQueue::add(const wire::Commit& commit) {
 }
 
 bool ApplyQueue::add(const IncomingPiece& piece) {
+  if (piece.ends) drop_ahead();
   if (piece.ends) commit_ = piece.committed ? std::nullopt : std::optional(piece.commit.value_or(TxId()));
   if (piece.begins && piece.ends) return add_record(Bytes(piece.bytes.begin(), piece.bytes.end()));
   if (piece.begins) {
     flush();
-    large_ = piece.record_bytes > kRecordInMemoryMax;
+    large_ = piece.record_bytes > wire::kLargeRecordBytes;
     partial_.clear();
     Result<RecordHeader> header = decode_record_header(piece.bytes);
     large_through_ = header.ok() ? header.value().txid_last : TxId{};
@@ -69,6 +95,10 @@ bool ApplyQueue::add(const IncomingPiece& piece) {
       begin_large(piece.bytes);
       return false;
     }
+  }
+  if (piece.splice) {
+    add_splice(*piece.splice);
+    return false;
   }
   if (piece.held_bytes != 0) {
     run({.brings_data = true}, [bytes = piece.held_bytes](Database& db) { return db.records().skip_large(bytes); });
@@ -184,6 +214,7 @@ void ApplyQueue::pass(Load load) {
 void ApplyQueue::end_stream() {
   partial_ = Bytes();
   large_ = false;
+  drop_ahead();
   if (!commit_) apply_deferred();
   if (is_settled() && database_->is_resting()) return;
   strand_->post([database = database_, broken = broken_] {

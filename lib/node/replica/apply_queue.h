@@ -20,6 +20,8 @@
 
 namespace litefs {
 
+class AheadFile;
+
 class ApplyQueue {
  public:
   // Which start of the database a job works for.
@@ -50,6 +52,8 @@ class ApplyQueue {
     virtual void finished(ApplyQueue& queue, const Load& load, const std::optional<Status>& done) = 0;
     // The first `bytes` of the record that is coming are here from an earlier stream.
     virtual void holds_part(const Start& start, TxId txid, uint64_t bytes) = 0;
+    // What has come ahead of the next record could not be kept.
+    virtual void lost_ahead(const Start& start) = 0;
   };
 
   // When committed records are applied. Unless that is at once, they are acknowledged first, and applied in batches.
@@ -81,6 +85,7 @@ class ApplyQueue {
   bool add(const IncomingPiece& piece);
   // Takes a COMMIT. True: there is something to be flushed, for the first time since flush().
   bool add(const wire::Commit& commit);
+  void add(const wire::Ahead& ahead);
   // Passes the gathered records on to a worker.
   void flush();
   void run(Load load, std::function<Status(Database&)> job);
@@ -101,6 +106,8 @@ class ApplyQueue {
  private:
   bool add_record(Bytes record);
   void begin_large(ByteView first_piece);
+  void add_splice(const wire::LogSplice& splice);
+  void drop_ahead();
   void forget_records();
   void apply_soon();
   void apply_deferred();
@@ -126,6 +133,7 @@ class ApplyQueue {
   Bytes partial_;               // a record that has come in part
   TxId large_through_;          // that record's TXID
   bool large_ = false;          // that record goes to the disk in pieces
+  std::shared_ptr<AheadFile> ahead_;  // only jobs use it. Null: nothing has come ahead of the next record
   std::shared_ptr<std::atomic<bool>> broken_ = std::make_shared<std::atomic<bool>>(false);
 };
 

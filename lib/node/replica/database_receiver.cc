@@ -221,6 +221,10 @@ void DatabaseReceiver::holds_part(const ApplyQueue::Start& start, TxId txid, uin
     source_.session()->tell_held({.stream_id = start.stream_id, .txid = txid, .bytes = bytes});
 }
 
+void DatabaseReceiver::lost_ahead(const ApplyQueue::Start& start) {
+  if (source_.session() && start.session == source_.session_number()) source_.session()->decline_ahead(start.stream_id);
+}
+
 void DatabaseReceiver::database_started(const DatabaseStart& start) {
   if (!source_.is_fetch()) observers_.first_sync.started(start);
   observers_.catch_up.restarted(start.name);
@@ -266,6 +270,10 @@ void DatabaseReceiver::permissions(const std::string& name, const Permissions& p
 void DatabaseReceiver::log_piece(const std::string& name, const IncomingPiece& piece) {
   ApplyQueue* queue = taking(name);
   if (queue && queue->add(piece)) to_flush_.push_back(queue);
+}
+
+void DatabaseReceiver::ahead(const std::string& name, const wire::Ahead& ahead) {
+  if (ApplyQueue* queue = taking(name)) queue->add(ahead);
 }
 
 void DatabaseReceiver::commit(const std::string& name, const wire::Commit& commit) {

@@ -59,6 +59,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   void database_started(const DatabaseStart& start) override;
   void permissions(const std::string& name, const Permissions& permissions) override;
   void log_piece(const std::string& name, const IncomingPiece& piece) override;
+  void ahead(const std::string& name, const wire::Ahead& ahead) override;
   void snapshot_begin(const std::string& name, const IncomingSnapshot& snapshot) override;
   void sums_wanted(const std::string& name, const ChecksumRequest& question) override;
   void snapshot_piece(const std::string& name, ByteView bytes) override;
@@ -96,6 +97,7 @@ class DatabaseReceiver final : public DatabaseSink, private ApplyQueue::Listener
   void queued(const ApplyQueue::Load& load) override;
   void finished(ApplyQueue& queue, const ApplyQueue::Load& load, const std::optional<Status>& done) override;
   void holds_part(const ApplyQueue::Start& start, TxId txid, uint64_t bytes) override;
+  void lost_ahead(const ApplyQueue::Start& start) override;
 
   Store& store_;
   const NodeThreads threads_;

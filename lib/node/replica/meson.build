@@ -1,4 +1,5 @@
 node_sources += files(
+  'ahead_file.cc',
   'apply_queue.cc',
   'apply_retry.cc',
   'database_receiver.cc',
