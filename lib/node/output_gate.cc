@@ -27,6 +27,8 @@ constexpr std::chrono::milliseconds kStandbyHeadStart{200};
 constexpr std::chrono::milliseconds kStandbyLookEvery{5};
 // Each costs is_clear() a system call.
 constexpr size_t kClearDatabasesMax = 8;
+// A large transaction that holds up other databases' responses for so long is worth a warning.
+constexpr int64_t kHeldUpMs = 1000;
 
 Error lost_role() { return {ErrorCode::kReadOnly, "this node is not the primary any more"}; }
 
@@ -66,6 +68,7 @@ struct OutputGate::Round {
   Positions positions;
   std::map<std::string, bool> gaps;  // by name: whether a wait needs what the node has copied of that file
   bool is_sent = false;              // RoundQueue::sent()
+  int64_t began_ns = 0;              // 0: it is a writer's own
   Mutex mutex;
   size_t steps GUARDED_BY(mutex) = 1;  // that have not ended
   Status outcome GUARDED_BY(mutex);
@@ -288,6 +291,7 @@ void OutputGate::wait_as_writer(Stamp since, Done done, Scope scope) {
 void OutputGate::begin(std::vector<OutputWait> waits) {
   const auto round = std::make_shared<Round>();
   round->waits = std::move(waits);
+  round->began_ns = parts_.env.clock.monotonic_ns();
   Scope scope = round->waits.front().scope;
   if (scope.timeout_ms == 0) scope.timeout_ms = durability_.wanted_of(scope.name).timeout_ms;
   const Result<Gaps> gaps = capture(scope);
@@ -501,6 +505,22 @@ void OutputGate::upload(const std::shared_ptr<Round>& round, const Positions& po
   });
 }
 
+void OutputGate::warn_if_held_up(const Round& round) {
+  const Scope& scope = round.waits.front().scope;
+  if (!scope.is_for_response || !scope.name.empty()) return;
+  const int64_t waited_ms = (parts_.env.clock.monotonic_ns() - round.began_ns) / 1'000'000;
+  if (waited_ms < kHeldUpMs) return;
+  for (const auto& [name, position] : round.positions) {
+    if (!relay_.take_large(name, position.txid) || parts_.store.all().size() < 2) continue;
+    parts_.env.log
+        .warning(
+            "a large transaction has held up all responses that name no databases; name them in the header "
+            "Litefs-Databases or in proxy.scopes")
+        .kv("database", name)
+        .kv("waited_ms", waited_ms);
+  }
+}
+
 void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& status) {
   Status outcome;
   {
@@ -520,6 +540,7 @@ void OutputGate::step_ended(const std::shared_ptr<Round>& round, const Status& s
       if (found != unconfirmed_.end() && found->second <= position.txid) unconfirmed_.erase(found);
     }
   }
+  warn_if_held_up(*round);
   rounds_.ended(round->waits.front().scope, round->waits.size(), round->is_sent);
   for (const OutputWait& wait : round->waits) {
     CHECK_LE(wait.since.terms, now.terms);

@@ -93,6 +93,7 @@ class OutputGate final : private NodeWatcher {
   bool is_backed_up(Database& database) const;
   bool has_read_all_databases();
   void upload(const std::shared_ptr<Round>& round, const Positions& positions, int64_t timeout_ms, bool or_standby);
+  void warn_if_held_up(const Round& round);
   void step_ended(const std::shared_ptr<Round>& round, const Status& status);
 
   const RoleParts parts_;

@@ -2,8 +2,10 @@
 
 import contextlib
 import os
+import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from support import sandbox
@@ -11,6 +13,7 @@ from support.case import Case, main
 from support.cluster import start_all
 from support.line import Line
 from support.node import CREATE, EXTENSION, LOAD, WAL, insert, until
+from support.proxied import ProxyCase, ask, later, url
 
 MB = 1_000_000
 CACHED_BYTES_MAX = 250_000  # by SQLite
@@ -204,6 +207,27 @@ class Mishaps(Pair):
         until(lambda: self.line.carried() > carried + 200_000)
         self.assertGreater(self.commit(), 5 * MB)
         self.assert_agree()
+
+
+class Responses(ProxyCase):
+    way = "serve"
+
+    def test_the_log_names_the_remedy_if_a_large_transaction_holds_up_other_databases(self):
+        primary, replica = self.proxied(2, durability={"replicas": 1, "at": "response", "timeout": "1h"})
+        for name in "app.db", "other.db":
+            primary.sql(name, WAL, "CREATE TABLE big(x)")
+        read = url("/sql", db="other.db", q="SELECT count(*) FROM big")
+
+        def is_told():
+            replica.freeze()
+            primary.sql("app.db", rows(2))
+            response = later(ask, primary, read)
+            time.sleep(1.5)  # how long the replica is late
+            replica.process.send_signal(signal.SIGCONT)
+            self.assertEqual(response.result().status, 200)
+            return primary.logged("name them in the header Litefs-Databases or in proxy.scopes database=app.db")
+
+        until(is_told)
 
 
 main()

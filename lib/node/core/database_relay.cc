@@ -30,6 +30,10 @@ bool DatabaseRelay::wait_change(uint64_t seen, Runtime& runtime, Runtime::TimePo
 void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
   // To wake the loop costs a commit more than most of what else is done with it.
   if (!peers_->has_peers()) return;
+  if (batch.records.empty() && !batch.only_commits) {
+    MutexLock lock(mutex_);
+    last_large_ = {name, batch.after.txid};
+  }
   if (batch.commit) {
     MutexLock lock(mutex_);
     if (batch.only_commits) {
@@ -44,6 +48,13 @@ void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
     peers.committed(name, commits);
     sends.add_since(began_ns, commits->records.size());
   });
+}
+
+bool DatabaseRelay::take_large(const std::string& name, TxId txid) {
+  MutexLock lock(mutex_);
+  if (last_large_.first != name || last_large_.second != txid) return false;
+  last_large_ = {};
+  return true;
 }
 
 void DatabaseRelay::spilled(const std::string& name) {

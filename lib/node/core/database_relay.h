@@ -34,6 +34,9 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   // Before the loop is destroyed.
   void end() { timer_.reset(); }
 
+  // Whether this is the last transaction that was too large to be sent from memory. Answers true only once.
+  bool take_large(const std::string& name, TxId txid);
+
   // How often databases have changed their state; wait_change() waits for another number. False: the time is up.
   uint64_t changes();
   bool wait_change(uint64_t seen, Runtime& runtime, Runtime::TimePoint until);
@@ -67,6 +70,7 @@ class DatabaseRelay final : public DatabaseObserver, public LockProvider {
   std::map<std::string, CommitBatch> commits_ GUARDED_BY(mutex_);
   bool is_timer_started_ GUARDED_BY(mutex_) = false;
   bool is_in_stream_ GUARDED_BY(mutex_) = false;  // since the timer, a record has taken the place of a COMMIT
+  std::pair<std::string, TxId> last_large_ GUARDED_BY(mutex_);
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
 };
 
