@@ -15,6 +15,7 @@ from support.node import CREATE, ROWS, WAL, insert, new_port, until
 from support.proxied import APPS, ProxyCase, ask
 
 GOES_ON = "goes on without its lease"
+ENDS = "not the primary any more"
 REFUSES = "does not lead without the store, as "
 LEASE = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
 # A copy of the application keeps a lock while it lives. One that finds it taken leaves `overlap`.
@@ -103,7 +104,7 @@ class Asynchronous(OutageCase):
         until(lambda: (primary.data / "roster").read_text().count("voter") == 2)
         self.cut_off(primary)
         replica.kill()
-        primary.until_logged("not the primary any more")
+        primary.until_logged(ENDS)
         self.assert_stays_replica(primary, "its replicas may have more")
 
     def test_writes_become_a_lost_state_if_another_node_has_written(self):
@@ -161,7 +162,7 @@ class Asynchronous(OutageCase):
     def test_the_key_stops_writes_with_the_lease(self):
         node = self.first(**{"on-outage": "stop"})
         self.cut_off(node)
-        node.until_logged("not the primary any more")
+        node.until_logged(ENDS)
         self.assert_stays_replica(node, "lease.bucket.on-outage is 'stop'")
         self.assertEqual(node.sql("app.db", ROWS), [(1,)])
         node.kill()
@@ -237,7 +238,7 @@ class Containers(OutageCase, ContainerCase):
         container = self.connected(self.configured(is_confirmed=True)).run()
         self.assertTrue(container.add(1))
         self.cut_off(container)
-        container.until_logged("not the primary any more")
+        container.until_logged(ENDS)
         self.until_told(container, REFUSES + "its commits are not asynchronous")
         # Each of the busy handler's dozens of tries would wait for 40 seconds, if the node let it.
         write = container.litefs("run", "--", "sqlite3", container.file, ".timeout 2000", insert(2))
@@ -305,6 +306,110 @@ class Standby(OutageCase, ProxyCase):
         primary_of([standby])
         self.assertEqual(ask(standby, "/3", "POST").text, "[1, 2, 3]\n")
         self.assertEqual(self.rows_in(self.restore("app.db")), [1, 2, 3])
+
+    def assert_confirms(self, nodes, rows):
+        """The last row is new, and is written through the standby."""
+        self.assertIs(primary_of(nodes), nodes[0])
+        until(lambda: ask(nodes[1], "/").status == 200)
+        self.assertEqual(ask(nodes[1], f"/{rows[-1]}", "POST").text, f"{rows}\n")
+
+    def until_elected(self, nodes):
+        epoch = nodes[0].status()["epoch"]
+        self.reconnect(nodes[0])
+        until(lambda: (status := nodes[0].status())["role"] == "primary" and status["epoch"] != epoch)
+        self.reconnect(*nodes)
+
+    def lose_standby(self, nodes):
+        ends = nodes[0].log.read_text().count(ENDS)
+        nodes[1].kill()
+        until(lambda: nodes[0].log.read_text().count(ENDS) > ends)
+        self.until_told(nodes[0], REFUSES + f"'{nodes[1].name}' may have taken over")
+
+    def test_the_primary_resumes_each_time_that_its_standby_returns(self):
+        active, standby = nodes = self.confirming_pair()
+        for rows in [1, 2, 3], [1, 2, 3, 4]:
+            self.lose_standby(nodes)
+            standby.start(wait=False)
+            self.assert_confirms(nodes, rows)
+        self.until_elected(nodes)
+        self.assert_confirms(nodes, [1, 2, 3, 4, 5])
+        self.assert_stored(active, [1, 2, 3, 4, 5])
+        until(lambda: not (active.data / "last-holder").exists())
+        self.succeeds(active, "handoff")
+
+    def test_it_does_so_if_the_standby_has_left_while_the_lease_lasted(self):
+        active, standby = nodes = self.pair_at("standby-or-backup")
+        self.assert_stored(active, [1])
+        self.cut_off(*nodes)
+        self.lose_standby(nodes)
+        standby.start(wait=False)
+        self.assert_confirms(nodes, [1, 2])
+        active.kill()
+        self.reconnect(standby)
+        primary_of([standby]).until_rows([1, 2])
+
+    def test_the_primary_resumes_after_its_own_restart(self):
+        active, standby = nodes = self.confirming_pair()
+        for ends, rows in ([active.kill], [1, 2, 3]), ([active.kill, standby.kill], [1, 2, 3, 4]):
+            for end in ends:
+                end()
+            for node in nodes[:len(ends)]:
+                node.start(wait=False)
+            self.assert_confirms(nodes, rows)
+        active.end(signal.SIGTERM)
+        active.start(wait=False)
+        self.assert_confirms(nodes, [1, 2, 3, 4, 5])
+        self.until_elected(nodes)
+        self.assert_stored(active, [1, 2, 3, 4, 5])
+
+    def test_a_resumed_primary_stays_while_it_waits_for_the_lease(self):
+        active, standby = nodes = self.confirming_pair()
+        active.kill()
+        active.start(wait=False)
+        self.assert_confirms(nodes, [1, 2, 3])
+        # The lease looks lost, so the node waits for longer than its standby's answer lasts.
+        (self.store / "app/lease").unlink()
+        ends = active.log.read_text().count(ENDS)
+        self.until_elected(nodes)
+        self.assertEqual(active.log.read_text().count(ENDS), ends)
+
+    def test_it_does_not_resume_if_the_standby_has_led_meanwhile(self):
+        active, standby = nodes = self.confirming_pair()
+        active.kill()
+        self.reconnect(standby)
+        self.assertEqual(ask(primary_of([standby]), "/3", "POST").text, "[1, 2, 3]\n")
+        self.cut_off(standby)
+        standby.kill()
+        self.until_told(active.start(wait=False), REFUSES + f"'{standby.name}' may have taken over")
+        standby.start(wait=False)
+        self.until_told(standby, REFUSES)
+        self.assertEqual(active.status()["role"], "replica")
+        self.reconnect(*nodes)
+        until(lambda: ask(active, "/").text == "[1, 2, 3]\n")
+        self.assertEqual(active.log.read_text().count("knows of no later primary"), 0)
+
+    def test_nor_if_its_disk_lacks_what_the_standby_has(self):
+        active, standby = nodes = self.confirming_pair()
+        active.kill()
+        for name in "db", "meta":
+            shutil.copytree(active.data / name, self.top / name, ignore=shutil.ignore_patterns("*.sock"))
+        active.start(wait=False)
+        self.assert_confirms(nodes, [1, 2, 3])
+        active.kill()
+        for name in "db", "meta":
+            shutil.rmtree(active.data / name)
+            (self.top / name).rename(active.data / name)
+        self.until_told(active.start(wait=False), REFUSES + f"'{standby.name}' may have commits that it lacks")
+        self.reconnect(*nodes)
+        primary_of(nodes).until_rows([1, 2, 3])
+
+    def test_nor_if_it_has_died_before_it_has_noticed_the_outage(self):
+        active, standby = nodes = self.pair_at("standby-or-backup")
+        self.cut_off(standby)
+        active.kill()
+        (active.data / "last-holder").unlink(missing_ok=True)  # a stall may have looked like an outage
+        self.cut_off(*nodes)
+        self.until_told(active.start(wait=False), REFUSES + "it may have given the lease away")
 
     def test_an_emptied_standby_does_not_go_on_from_the_store_alone(self):
         self.waits_for_the_primary(lambda standby: shutil.rmtree(standby.data))

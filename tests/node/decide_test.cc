@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "node/authority/lineage.h"
+#include "node/authority/outage.h"
 #include "test.h"
 
 namespace litefs {
@@ -382,7 +383,7 @@ void judge_outage(unsigned faults, bool is_running, bool has_replicas) {
   const auto has = [&](unsigned bit) { return (faults >> bit & 1) != 0; };
   const bool is_strict = has(0), confirms = has(1), has_standby = has(2), has_handed_off = has(3), is_copy = has(4),
              has_promised = has(5), lacks_file = has(6), is_empty = has(7), voter_is_silent = has(8),
-             voter_has_promised = has(9);
+             voter_has_promised = has(9), has_other_voters = has(10), voter_has_more = has(11);
   Options options = options_with_lease(LeaseType::kBucket);
   options.lease.bucket.stops_at_outage = is_strict;
   options.durability.otherwise.in_backup = confirms;
@@ -400,17 +401,24 @@ void judge_outage(unsigned faults, bool is_running, bool has_replicas) {
   roster.voters.resize(has_replicas ? 3 : 1);
   roster.nodes.resize(roster.voters.size());
   roster.stays_ms = has_standby && has_replicas ? 5000 : 0;
-  evidence.peers = {witness_of(1, {}), voter_is_silent ? Witness{url_of_node(2)} : witness_of(2, {})};
+  roster.epoch = Epoch{3};
+  Roster pledged = roster;
+  if (has_other_voters) pledged.voters.pop_back();
+  if (!has_handed_off) evidence.disk.pledge = pledge_of(pledged);
+  wire::DatabaseHeld copy{"a", DatabaseId{1}, kLogStates[3].position()};
+  if (voter_has_more) ++copy.position.txid.value;
+  evidence.peers = {witness_of(1, {copy}), voter_is_silent ? Witness{url_of_node(2)} : witness_of(2, {})};
   evidence.peers[0].answer->seen = voter_has_promised ? kCandidatesEpoch : Epoch{3};
 
   const bool may_be_second = is_copy || has_promised || (has_replicas && (voter_is_silent || voter_has_promised));
   const bool needs_lease = is_strict || (roster.stays_ms == 0 && (confirms || has_standby));
-  const bool cannot_start = !is_running && (has_handed_off || lacks_file || is_empty || has_replicas);
+  const bool may_be_behind = has_replicas && (roster.stays_ms == 0 || has_other_voters || voter_has_more);
+  const bool cannot_start = !is_running && (has_handed_off || lacks_file || is_empty || may_be_behind);
   REQUIRE((decide(evidence).verb == Verb::kLead) == !(may_be_second || needs_lease || cannot_start));
 }
 
 TEST_CASE("while the bucket is away only its last holder leads, and only if that breaks no promise") {
-  for (unsigned faults = 0; faults < 1024; ++faults) {
+  for (unsigned faults = 0; faults < 4096; ++faults) {
     for (unsigned kind = 0; kind < 4; ++kind) judge_outage(faults, (kind & 1) != 0, (kind & 2) != 0);
   }
 }

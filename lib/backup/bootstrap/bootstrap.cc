@@ -163,7 +163,7 @@ Status bootstrap(const NodeEnvironment& environment, const Options& options, con
   if (settings.displaced_from != Epoch() && !options.durability.wants_copies()) {
     // So the node goes on as after a restart, and never takes the application's files for a replica's.
     LastHolderFile last_holder(files, options.data_dir, environment.log);
-    last_holder.set_epoch(settings.displaced_from);
+    last_holder.set({.epoch = settings.displaced_from});
     last_holder.store();
   }
   Status outcome = start_from_backup({environment, options, settings, *node, staging});

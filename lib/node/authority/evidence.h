@@ -73,6 +73,7 @@ struct DiskEvidence {
   Epoch overtaken_by{};  // of a generation that another node of this cluster has begun, as the backup has told
   // The node has been the primary, has handed off to nobody, and has seen no other holder since.
   bool was_last_holder = false;
+  std::string pledge{};  // as outage.h has it. Empty: the node has none
   LastFollowers followers{};
   int64_t started_wall_ms = 0;  // of this run
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <vector>
 
 namespace litefs {
 namespace {
@@ -20,40 +21,78 @@ std::string objection_of_set_up(const Evidence& evidence) {
 std::string objection_of_disk(const Evidence& evidence) {
   const wire::Welcome& self = *evidence.self.answer;
   const Roster& roster = evidence.lease.roster;
-  const bool is_last = self.epoch != Epoch() ? self.seen == self.epoch : evidence.disk.was_last_holder;
   if (self.seen_of != self.node || roster.primary != self.node) return "it is not the last primary";
-  if (!is_last) return roster.stays_ms != 0 ? "its term has ended" : "it is not the last primary";
-  if (self.epoch != Epoch()) return "";
+  if (self.epoch != Epoch()) return self.seen == self.epoch ? "" : "its term has ended";
+  if (roster.stays_ms == 0 && !evidence.disk.was_last_holder) return "it is not the last primary";
+  if (roster.stays_ms != 0 && (roster.epoch != self.seen || evidence.disk.pledge != pledge_of(roster)))
+    return "it may have given the lease away, or changed the voters, just as the store went away";
   if (evidence.self.holdings != Holdings::kHistory) return "it has no data";
   for (const wire::DatabaseHeld& held : evidence.self.databases) {
     if (held.id == DatabaseId() || held.position == kUnknownPosition)
       return "the state of '" + held.name + "' is unknown";
   }
-  // After a power cut a replica may have commits of this epoch that this node has lost.
   const auto is_self = [&](const Roster::Node& node) { return node.peer.node == self.node; };
-  return std::ranges::all_of(roster.nodes, is_self) ? "" : "its replicas may have more than it has";
+  return roster.stays_ms != 0 || std::ranges::all_of(roster.nodes, is_self) ? ""
+                                                                            : "its replicas may have more than it has";
+}
+
+const Witness* witness_of_node(const Evidence& evidence, NodeId node) {
+  const auto is_it = [&](const Witness& peer) { return peer.answer && peer.answer->node == node; };
+  const auto found = std::ranges::find_if(evidence.peers, is_it);
+  return found == evidence.peers.end() ? nullptr : &*found;
 }
 
 std::string objection_of_voters(const Evidence& evidence) {
   const wire::Welcome& self = *evidence.self.answer;
   for (const NodeId voter : evidence.lease.roster.voters) {
-    const auto agrees = [&](const Witness& peer) {
-      return peer.answer && peer.answer->node == voter && peer.answer->seen <= self.seen;
-    };
-    if (voter == self.node || std::ranges::any_of(evidence.peers, agrees)) continue;
+    const Witness* const peer = witness_of_node(evidence, voter);
+    if (voter == self.node || (peer != nullptr && peer->answer->seen <= self.seen)) continue;
     const Roster::Node* const node = evidence.lease.roster.find(voter);
     return "'" + (node != nullptr ? node->peer.hostname : hex16(voter.value)) + "' may have taken over";
   }
   return "";
 }
 
+// After a power cut a replica may have commits of this epoch that this node has lost. No election asks one without a
+// URL.
+std::string objection_of_replicas(const Evidence& evidence) {
+  const wire::Welcome& self = *evidence.self.answer;
+  const Roster& roster = evidence.lease.roster;
+  if (self.epoch != Epoch() || roster.stays_ms == 0) return "";
+  for (const Roster::Node& node : roster.nodes) {
+    if (node.peer.node == self.node || node.peer.url.empty()) continue;
+    const Witness* const peer = witness_of_node(evidence, node.peer.node);
+    if (peer != nullptr) {
+      const Ranking ranking = rank_copies(roster, {&evidence.self, peer}, nullptr);
+      if (ranking.fetches.empty() && ranking.counted.contains(self.node) && ranking.counted.contains(node.peer.node))
+        continue;
+    }
+    return "'" + node.peer.hostname + "' may have commits that it lacks";
+  }
+  return "";
+}
+
 }  // namespace
+
+std::string pledge_of(const Roster& roster) {
+  if (roster.stays_ms == 0) return "";
+  const Roster kept{.epoch = roster.epoch,
+                    .primary = roster.primary,
+                    .has_quorum_commits = roster.has_quorum_commits,
+                    .voters = roster.voters,
+                    .stays_ms = roster.stays_ms,
+                    .has_all_voter_commits = roster.has_all_voter_commits};
+  std::string line = kept.text();
+  std::ranges::replace(line, '\n', ';');
+  return line;
+}
 
 Decision decide_about_outage(const Evidence& evidence) {
   std::string objection = objection_of_set_up(evidence);
   if (objection.empty()) objection = objection_of_disk(evidence);
   const Decision::Source awaited = objection.empty() ? Decision::Source::kNodes : Decision::Source::kLease;
   if (objection.empty()) objection = objection_of_voters(evidence);
+  if (objection.empty()) objection = objection_of_replicas(evidence);
   if (objection.empty()) return {Decision::Verb::kLead, "the store is away, and it knows of no later primary"};
   return {.verb = Decision::Verb::kWait,
           .reason = "this node does not lead without the store, as " + objection,

@@ -9,14 +9,27 @@
 //   roster can announce `stays_ms`: a successor then needs the promise of one of its voters, and waits so long after
 //   it. So the primary is the only one until `stays_ms` after it has asked.
 //
+// Such a primary can also begin again after its term, or its process, has ended. For that it makes a *pledge* while
+// the store is silent: as long as the pledge is on its disk, it neither releases the lease nor changes the voters.
+// So whichever note a successor finds, it needs a promise of those voters, and waits. A voter stores its promise
+// before it acts on it, and a restart does not forget it. So if each voter still names no later epoch, no successor
+// has begun, even if one has taken the lease, and the primary is in the same position as one that has never stopped.
+// It syncs a write before that is confirmed, so a power cut takes only unconfirmed ones. Those must be on no other
+// node, where they could outrank the writes that follow in the same epoch.
+//
 // Thread rule: plain functions.
 #pragma once
+
+#include <string>
 
 #include "node/authority/decide.h"
 
 namespace litefs {
 
-// For Occasion::kOutage. The own witness has an epoch if the node is the primary now; else it needs its databases.
+// What a successor goes by in `roster`, as one line. Empty: the roster lets no primary stay.
+std::string pledge_of(const Roster& roster);
+
+// For Occasion::kOutage. The own witness has an epoch if the node is the primary now; else all need their databases.
 // kLead: the node goes on. kWait for kNodes: it would, if the other voters answered. Else it needs the lease.
 Decision decide_about_outage(const Evidence& evidence);
 

@@ -1,29 +1,65 @@
 #include "node/failover/last_holder_file.h"
 
+#include <sstream>
+#include <string_view>
+
 #include "base/text.h"
 
 namespace litefs {
 
 void LastHolderFile::read() {
-  constexpr size_t kBytesMax = 32;
+  constexpr size_t kBytesMax = 4096;
+  constexpr std::string_view kPledge = "pledge ";
   const Result<Bytes> bytes = files_.read_all(path_, kBytesMax);
   if (!bytes.ok() || bytes.value().empty() || bytes.value().back() != '\n') return;
-  const std::string digits(bytes.value().begin(), bytes.value().end() - 1);
-  if (uint64_t number = 0; read_number(digits, 10, number)) epoch_ = stored_ = Epoch{number};
+  std::istringstream lines(std::string(bytes.value().begin(), bytes.value().end()));
+  LastHolder found;
+  std::string line;
+  if (!std::getline(lines, line) || !read_number(line, 10, found.epoch.value)) return;
+  while (std::getline(lines, line)) {
+    if (line.starts_with(kPledge)) found.pledge = line.substr(kPledge.size());
+    if (line == "held 0" || line == "held 1") found.holds_application = line == "held 1";
+  }
+  stored_ = found;
+  set(found);
+}
+
+LastHolder LastHolderFile::get() const {
+  MutexLock lock(mutex_);
+  return content_;
+}
+
+void LastHolderFile::set(const LastHolder& content) {
+  MutexLock lock(mutex_);
+  content_ = content;
+  if (!content.pledge.empty()) may_have_pledge_ = true;
+}
+
+bool LastHolderFile::may_have_pledge() const {
+  MutexLock lock(mutex_);
+  return may_have_pledge_;
 }
 
 void LastHolderFile::store() {
-  const Epoch epoch = epoch_;
-  if (epoch == stored_) return;
-  const Status written = write(epoch);
-  if (written.ok()) stored_ = epoch;
-  if (!written.ok()) log_.warning("cannot note whether this node has last held the lease").error(written.error());
+  const LastHolder content = get();
+  if (const Status written = content == stored_ ? Status() : write(content); !written.ok()) {
+    if (stored_) log_.warning("cannot note whether this node has last held the lease").error(written.error());
+    return stored_.reset();
+  }
+  stored_ = content;
+  MutexLock lock(mutex_);
+  may_have_pledge_ = !content.pledge.empty() || !content_.pledge.empty();
 }
 
-Status LastHolderFile::write(Epoch epoch) {
-  if (epoch != Epoch()) return files_.write_atomically(path_, as_bytes(std::to_string(epoch.value) + "\n"));
-  TRY(files_.remove_if_there(path_));
-  return files_.sync_directory(directory_);
+Status LastHolderFile::write(const LastHolder& content) {
+  if (content == LastHolder()) {
+    TRY(files_.remove_if_there(path_));
+    return files_.sync_directory(directory_);
+  }
+  std::string text = std::to_string(content.epoch.value) + "\n";
+  if (!content.pledge.empty()) text += "pledge " + content.pledge + "\n";
+  if (content.holds_application) text += *content.holds_application ? "held 1\n" : "held 0\n";
+  return files_.write_atomically(path_, as_bytes(text));
 }
 
 }  // namespace litefs

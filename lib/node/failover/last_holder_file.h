@@ -1,18 +1,32 @@
-// DATA/last-holder: the last primary's last epoch, as decimal text and a line end. The file is removed before that node
-// hands off, and when it sees another holder. Without it a node does not start as the primary while the bucket is away
-// (node/authority/outage.h).
+// DATA/last-holder: what the last primary needs in order to start as the primary while the bucket is away
+// (node/authority/outage.h). The file is removed when that node sees another holder.
+//
+// FORMAT: text. Release 0.4.0 takes a file with more than one line for absent.
+//
+//   the node's last epoch, in decimal. 0: it has handed off since, or its commits are not asynchronous
+//   pledge  the rest of the line is the node's pledge; may be missing
+//   held    1 or 0: an operator has stopped or started the application, and the roster may lack that; may be missing
 //
 // Thread rule: any thread, unless a function says otherwise.
 #pragma once
 
-#include <atomic>
+#include <optional>
 #include <string>
 
 #include "base/log.h"
+#include "base/mutex.h"
 #include "base/types.h"
 #include "env/file.h"
 
 namespace litefs {
+
+struct LastHolder {
+  Epoch epoch{};
+  std::string pledge{};
+  std::optional<bool> holds_application{};
+
+  bool operator==(const LastHolder&) const = default;
+};
 
 class LastHolderFile {
  public:
@@ -21,21 +35,24 @@ class LastHolderFile {
 
   // A file that cannot be read counts as absent. Before any other call.
   void read();
-  // 0: there is none.
-  Epoch epoch() const { return epoch_; }
-  void set_epoch(Epoch epoch) { epoch_ = epoch; }
-  // Makes the file say what epoch() does, durably. It logs a failure. One thread at a time.
+  LastHolder get() const;
+  void set(const LastHolder& content);
+  // From set() with a pledge until store() has succeeded without one.
+  bool may_have_pledge() const;
+  // Makes the file say what get() does, durably. It logs a failure. One thread at a time.
   void store();
 
  private:
-  Status write(Epoch epoch);
+  Status write(const LastHolder& content);
 
   FileSystem& files_;
   const Log& log_;
   const std::string directory_;
   const std::string path_;
-  std::atomic<Epoch> epoch_{};
-  Epoch stored_;
+  std::optional<LastHolder> stored_{LastHolder()};  // nothing: a write has failed
+  mutable Mutex mutex_;                             // a leaf
+  LastHolder content_ GUARDED_BY(mutex_);
+  bool may_have_pledge_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace litefs

@@ -1,5 +1,7 @@
 #include "node/failover/lease_client.h"
 
+#include <utility>
+
 #include "lease/coordinator/coordinator_lease.h"
 #include "lease/raft/raft_lease.h"
 #include "node/authority/decide.h"
@@ -69,6 +71,11 @@ Status LeaseClient::open_elected() {
 
 void LeaseClient::stop() {
   if (elected_) elected_->stop();
+}
+
+void LeaseClient::set_pledged(bool is_pledged) {
+  // Each time, as the backend forgets it with an acquisition.
+  if (std::exchange(is_pledged_, is_pledged) || is_pledged) backend_->forbid_release(is_pledged);
 }
 
 void LeaseClient::observe(const LeaseState& state) {

@@ -51,9 +51,12 @@ Status PrimaryActivation::run() {
 }
 
 Status PrimaryActivation::resume() {
+  Roster roster;
+  if (!term_->run([&] { roster = machine_.lease.roster(); })) return term_is_over();
+  parts_.gate.forget_doubts();
   if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
   TRY(machine_.settings.before_writes());
-  term_->run([this] { term_->keep_roster(machine_.lease, machine_.lease.roster(), false); });
+  TRY(establish(roster));
   return take_writes();
 }
 

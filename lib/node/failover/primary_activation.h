@@ -35,7 +35,7 @@ class PrimaryActivation {
   // Does all steps. kCancelled: the term is over; kBusy: a higher epoch has begun; else the error says why this node
   // cannot be the primary. The caller steps down then.
   Status run();
-  // Leaves out the first two steps, for a node that goes on in its own epoch (store_outage.h).
+  // Leaves out the first step, for a node that goes on in its own epoch (store_outage.h).
   Status resume();
   // Does the last step alone, for a handoff that is taken back.
   Status take_writes();

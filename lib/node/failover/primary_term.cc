@@ -34,7 +34,7 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has
       RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
                           [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored,
                           [this] { return parts_.node.epochs().stamp; }, parts_.options.lease, is_backed_up,
-                          parts_.options.durability.has_standby_level()},
+                          parts_.options.durability.has_standby_level(), [&client] { return client.is_pledged(); }},
       found, epoch(), has_stand_ins);
   looked_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();

@@ -60,6 +60,7 @@ class PrimaryTracker {
   // From the first call to the second a promise is being stored, and no primary is followed. Promises may overlap.
   void begin_promise();
   void end_promise();
+  bool is_promising() const { return promises_ != 0; }
 
   // This node has acquired the lease; has become the primary; has passed the lease to `successor`.
   void lease_acquired() { noted_primary_.clear(); }

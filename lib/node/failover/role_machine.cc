@@ -28,7 +28,7 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
       peers_(parts_, settings_, state_, lease_, tracker_, jobs_,
              {.step_down = [this](const Error& why) { step_down_for_other(why); },
               .hand_off = [this](const std::string& name, const LeaseDone& done) { hand_off(name, done); }}),
-      outage_(parts_, {settings_, state_, lease_, standby_, jobs_},
+      outage_(parts_, {settings_, state_, lease_, tracker_, standby_, jobs_},
               {.extended = [this] { take_deadline(); },
                .resume = [this](const std::string& reason) { resume(reason); },
                .step_down = [this](const Error& why) { step_down_for_other(why); }}),
@@ -366,7 +366,7 @@ void RoleMachine::lease_renewed(int64_t until_ms) {
 void RoleMachine::leave_will() {
   if (!parts_.env.witness) return;
   const bool passes_on = parts_.options.lease.type == LeaseType::kRaft || !fitness_.next_candidate().empty();
-  parts_.env.witness->leave(state_.holds_lease() && passes_on ? lease_.backend().will() : "");
+  parts_.env.witness->leave(state_.holds_lease() && passes_on && !lease_.is_pledged() ? lease_.backend().will() : "");
 }
 
 void RoleMachine::lease_lost(const Error& why) {
@@ -413,7 +413,6 @@ void RoleMachine::resume(const std::string& reason) {
   state_.begin_term(std::make_shared<PrimaryTerm>(parts_, last, is_promoted_));
   lease_.set_deadline_ms(parts_.env.clock.boottime_ms());
   state_.term()->set_until_ms(lease_.deadline_ms());
-  standby_.abandon("the store cannot tell whether another node has led");
   standby_.begin_term(last.epoch);
   reason_ = reason;
   parts_.followers.open();
@@ -569,8 +568,8 @@ void RoleMachine::hand_off(const std::string& name, const LeaseDone& done, const
 LeaseHandoff RoleMachine::handoff(const std::shared_ptr<PrimaryTerm>& term, const std::string& trouble) {
   LeaseHandoff::Calls calls;
   calls.has_trouble = !trouble.empty();
-  calls.stop_application = [this] {
-    outage_.hands_off();
+  calls.stop_application = [this]() -> Status {
+    TRY(outage_.hands_off());
     return standby_.stop();
   };
   calls.pause_writes = [this] {

@@ -54,7 +54,7 @@ void RosterKeeper::look() {
   if (next.relies_on_voters()) next.stamps = next_stamps(next, followers);
   next.home = next_home(followers);
   next.holds_application = holds_application_;
-  if (next == roster_) return;
+  if (next == roster_ || parts_.is_pledged()) return;
   storing_ = std::move(next);
   tell_voters();
   store();
@@ -112,7 +112,12 @@ Voters RosterKeeper::wanted_voters(const std::vector<Followers::Follower>& follo
     const bool keeps_absent = roster_.has_quorum_commits || parts_.wants_quorum();
     std::set<NodeId> all;
     for (NodeId voter : roster_.voters) {
-      if (!forgotten_.contains(voter) && (keeps_absent || had_all_ms_.contains(voter))) all.insert(voter);
+      // A note that drops a voter may arrive at any time, and then rules out that the primary stays. So the store must
+      // first have taken one that only calls the voter absent.
+      const Roster::Node* const noted = roster_.find(voter);
+      const bool is_noted_present = roster_.stays_ms != 0 && noted && noted->is_in_sync;
+      if (!forgotten_.contains(voter) && (keeps_absent || is_noted_present || had_all_ms_.contains(voter)))
+        all.insert(voter);
     }
     for (const LeasePeer& peer : there) all.insert(peer.node);
     voters.assign(all.begin(), all.end());

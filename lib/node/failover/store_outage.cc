@@ -1,6 +1,7 @@
 #include "node/failover/store_outage.h"
 
 #include <algorithm>
+#include <optional>
 #include <set>
 
 #include "config/primary_alone.h"
@@ -14,12 +15,16 @@ namespace {
 constexpr int64_t kStayMinMs = 3000;
 constexpr int64_t kAskVotersEveryMs = 300;
 constexpr int64_t kResumeAgainMs = 1000;
+constexpr int64_t kStoreAgainMs = 1000;
 constexpr int64_t kJoinMaxMs = 4000;
+// Of the protocol. Release 0.4.0 waits too, but shares its version with one that does not.
+constexpr uint64_t kVersionThatWaits = 4;
 
 // Leaves out those whose release is not known to wait for Roster::stays_ms as a successor.
 std::vector<Witness> keep_those_that_wait(std::vector<Witness> voters, const std::vector<ReplicaStatus>& replicas) {
   std::erase_if(voters, [&](const Witness& voter) {
-    return !voter.answer || std::ranges::none_of(replicas, [&](const ReplicaStatus& status) {
+    if (!voter.answer || voter.answer->version >= kVersionThatWaits) return !voter.answer;
+    return std::ranges::none_of(replicas, [&](const ReplicaStatus& status) {
       const std::string& release = status.replica.software.version;
       const bool is_old = release.starts_with("0.1.") || release.starts_with("0.2.") || release.starts_with("0.3.");
       return status.replica.node == voter.answer->node && !is_old;
@@ -32,7 +37,7 @@ std::vector<Witness> keep_those_that_wait(std::vector<Witness> voters, const std
 
 void StoreOutage::open() {
   if (is_in_bucket_) last_holder_.read();
-  if (last_holder_.epoch() != Epoch() && !parts_.options.takes_peers && parts_.options.program.serve.is_on)
+  if (last_holder_.get().epoch != Epoch() && !parts_.options.takes_peers && parts_.options.program.serve.is_on)
     parts_.databases.keep_capturing();
 }
 
@@ -42,17 +47,53 @@ void StoreOutage::tick() {
   // A renewal is sent when two thirds of the TTL are left. So half of it is left to ask the voters.
   const bool is_silent = machine_.lease.backend().silent_ms() >= ttl_ms_ / 6 || is_store_away();
   if (!is_silent) refusal_.clear();
+  if (!is_silent) is_resumption_refused_ = false;
   if (state.keeper()) state.keeper()->set_stays_ms(wanted_stay_ms());
-  if (is_silent && state.keeper() && state.role() == NodeRole::kPrimary) {
+  note_pledge(is_silent);
+  note_hold();
+  // When the store is back, a late write of an earlier run can make a resumed primary wait a whole TTL for the lease.
+  const bool lacks_lease = is_silent || (is_resumed_ && machine_.lease.is_pledged());
+  if (lacks_lease && state.keeper() && (is_resumed_ || state.role() == NodeRole::kPrimary)) {
     ask_voters(*state.keeper());
   } else {
     inquiry_.reset();
   }
-  if (is_store_away() && state.role() == NodeRole::kReplica) try_to_resume();
+  if (is_silent && state.role() == NodeRole::kReplica) follow_last_primary();
+  if (is_store_away() && state.role() == NodeRole::kReplica) {
+    survey_nodes();
+  } else {
+    survey_.reset();
+  }
   refuses_writers_ = is_store_away() && !state.holds_lease();
   if (parts_.options.durability.needs_store()) parts_.gate.set_store_away(is_store_away() && state.holds_lease());
   note_whether_past_lease();
   note_whether_joining();
+}
+
+void StoreOutage::note_pledge(bool is_silent) {
+  const RoleState& state = machine_.state;
+  if (state.role() == NodeRole::kPrimary && state.keeper() && !state.is_handing_off() && !is_resumed_) {
+    const Roster& roster = state.keeper()->roster();
+    const std::string pledge = pledge_of(roster);
+    const bool is_settled = roster.epoch == state.term()->epoch() && pledge == pledge_of(state.keeper()->next_roster());
+    remember([&](LastHolder& last) { last.pledge = is_silent && is_settled ? pledge : ""; });
+  }
+  machine_.lease.set_pledged(last_holder_.may_have_pledge());
+  if (!machine_.lease.is_pledged() || !last_holder_.get().pledge.empty() || now_ms() < store_at_ms_) return;
+  store_at_ms_ = now_ms() + kStoreAgainMs;
+  machine_.jobs.post([this] { last_holder_.store(); });
+}
+
+void StoreOutage::keep_hold(bool holds) {
+  remember([&](LastHolder& last) { last.holds_application = holds; });
+}
+
+void StoreOutage::note_hold() {
+  const RosterKeeper* const keeper = machine_.state.role() == NodeRole::kPrimary ? machine_.state.keeper() : nullptr;
+  const bool is_noted = keeper && keeper->roster().holds_application == keeper->holds_application() &&
+                        keeper->next_roster().holds_application == keeper->holds_application();
+  if (is_noted || machine_.lease.roster().primary != parts_.node.node())
+    remember([](LastHolder& last) { last.holds_application.reset(); });
 }
 
 void StoreOutage::note_whether_joining() {
@@ -71,10 +112,14 @@ int64_t StoreOutage::wanted_stay_ms() const {
   return std::max(kStayMinMs, ttl_ms_ / 3);
 }
 
+// A question that is lost must not use up the time.
+bool StoreOutage::awaits(const Inquiry& inquiry) const {
+  return !inquiry.is_complete() && now_ms() - asked_ms_ < std::max(kStayMinMs, ttl_ms_ / 3) / 2;
+}
+
 void StoreOutage::ask_voters(const RosterKeeper& keeper) {
   if (inquiry_) {
-    // A question that is lost must not use up the time.
-    if (!inquiry_->is_complete() && now_ms() - asked_ms_ < std::max(kStayMinMs, ttl_ms_ / 3) / 2) return;
+    if (awaits(*inquiry_)) return;
     try_to_overstay(std::exchange(inquiry_, nullptr)->nodes(), asked_ms_);
   }
   if (now_ms() - asked_ms_ < kAskVotersEveryMs) return;
@@ -117,29 +162,59 @@ void StoreOutage::overstay(int64_t until_ms, bool is_exclusive) {
   calls_.extended();
 }
 
+bool StoreOutage::was_holder() const {
+  const LastHolder last = last_holder_.get();
+  return last.epoch != Epoch() || !last.pledge.empty();
+}
+
 // A release that does not keep the file may have run since.
 bool StoreOutage::is_last_holder() const {
   const Epoch synced = parts_.node.epochs().synced;
-  return synced != Epoch() && last_holder_.epoch() >= synced;
+  return synced != Epoch() && last_holder_.get().epoch >= synced;
 }
 
-void StoreOutage::try_to_resume() {
-  if (!parts_.options.candidate || machine_.state.is_stopping() || now_ms() < resume_at_ms_) return;
+void StoreOutage::follow_last_primary() {
+  const Roster& roster = machine_.lease.roster();
+  const Roster::Node* const last = roster.find(roster.primary);
+  const bool is_another = last && last->peer.node != parts_.node.node() && last->peer.url != machine_.settings.url;
+  if (is_another && !last->peer.url.empty() && machine_.tracker.primary().url.empty())
+    machine_.tracker.follow(last->peer, roster.epoch);
+}
+
+void StoreOutage::survey_nodes() {
+  if (!parts_.options.candidate || machine_.state.is_stopping()) return;
+  if (survey_ && !awaits(*survey_)) return try_to_resume(std::exchange(survey_, nullptr)->nodes());
+  if (survey_ || now_ms() < resume_at_ms_) return;
   resume_at_ms_ = now_ms() + kResumeAgainMs;
+  asked_ms_ = now_ms();
+  if (last_holder_.get().pledge.empty()) return try_to_resume({});
+  std::vector<std::string> urls;
+  for (const Roster::Node& node : machine_.lease.roster().nodes) {
+    if (node.peer.node != parts_.node.node() && !node.peer.url.empty()) urls.push_back(node.peer.url);
+  }
+  survey_ = std::make_unique<Inquiry>(parts_.threads.loop, urls, question_of(parts_.node, wire::kKindSurvey), [] {});
+}
+
+void StoreOutage::try_to_resume(const std::vector<Witness>& nodes) {
+  const int64_t stays_ms = machine_.lease.roster().stays_ms;
+  // A promise shows in the evidence only when it is stored. And a primary that has left for its disk stays away.
+  if (machine_.tracker.is_promising() || (stays_ms != 0 && parts_.disk.trouble())) return;
   // Without the file nothing depends on the databases, of which there may be very many.
-  const Epoch last = last_holder_.epoch();
   const std::string& url = machine_.settings.url;
-  Evidence evidence = last != Epoch() ? parts_.own_evidence(Occasion::kOutage, url)
-                                      : Evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, url)};
+  Evidence evidence = was_holder() ? parts_.own_evidence(Occasion::kOutage, url)
+                                   : Evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, url)};
   evidence.disk.was_last_holder = is_last_holder();
+  evidence.disk.pledge = last_holder_.get().pledge;
   evidence.has_standby = has_standby();
   evidence.lease.roster = machine_.lease.roster();
+  evidence.peers = keep_those_that_wait(nodes, {});
   const Decision decision = decide(evidence);
   refusal_ = decision.verb == Decision::Verb::kLead ? "" : decision.reason;
+  is_resumption_refused_ = decision.awaits(Decision::Source::kLease);
   if (!refusal_.empty()) return;
   is_resumed_ = true;
   calls_.resume(decision.reason);
-  overstay(now_ms() + ttl_ms_, false);
+  overstay(asked_ms_ + (stays_ms != 0 ? stays_ms : ttl_ms_), stays_ms != 0);
 }
 
 void StoreOutage::note_whether_past_lease() {
@@ -166,29 +241,55 @@ void StoreOutage::observe(const LeaseState& state) {
                                          roster.ok() ? &roster.value() : nullptr);
   const bool is_anothers = !is_own && (state.holder || state.epoch > parts_.node.epoch());
   if (!is_anothers && (cluster == 0 || cluster == parts_.node.cluster())) return;
-  set_last_epoch(Epoch());
+  remember([](LastHolder& last) { last = {}; });
   if (parts_.databases.keeps_capturing()) parts_.databases.set_epoch(Epoch());
   if (is_resumed_) calls_.step_down(Error(ErrorCode::kReadOnly, "another node has held the lease meanwhile"));
 }
 
 bool StoreOutage::lease_acquired(Epoch epoch) {
-  // Ahead of the election, which stores the epoch as synced and may then be cut short.
-  if (is_last_holder()) set_last_epoch(epoch);
+  if (!is_in_bucket_) return false;
+  remember([&](LastHolder& last) {
+    // Ahead of the election, which stores the epoch as synced and may then be cut short.
+    if (is_last_holder()) last.epoch = epoch;
+    last.pledge.clear();
+  });
   return is_resumed_.exchange(false);
 }
 
 void StoreOutage::became_primary() {
-  if (is_in_bucket_ && !parts_.options.durability.wants_copies()) set_last_epoch(parts_.node.epochs().synced);
+  if (!is_in_bucket_) return;
+  if (!parts_.options.durability.wants_copies())
+    remember([&](LastHolder& last) { last.epoch = parts_.node.epochs().synced; });
+  if (const std::optional<bool> holds = last_holder_.get().holds_application)
+    machine_.state.keeper()->set_holds_application(*holds);
 }
 
-void StoreOutage::hands_off() {
-  last_holder_.set_epoch(Epoch());
+Status StoreOutage::hands_off() {
+  Status may_pass;
+  parts_.access.run([&] {
+    if (is_store_away() && machine_.lease.is_pledged()) {
+      may_pass = Error(ErrorCode::kUnavailable, "the lease cannot pass: " + machine_.lease.backend().trouble());
+    } else {
+      remember([](LastHolder& last) { last = {.holds_application = last.holds_application}; });
+    }
+  });
+  TRY(may_pass);
   last_holder_.store();
+  parts_.access.run([this] { machine_.lease.set_pledged(last_holder_.may_have_pledge()); });
+  return {};
 }
 
-void StoreOutage::set_last_epoch(Epoch epoch) {
-  if (epoch == last_holder_.epoch()) return;
-  last_holder_.set_epoch(epoch);
+void StoreOutage::remember(const std::function<void(LastHolder&)>& change) {
+  const LastHolder former = last_holder_.get();
+  LastHolder last = former;
+  change(last);
+  if (last == former) return;
+  last_holder_.set(last);
+  if (former.pledge.empty() && !last.pledge.empty()) {
+    // The will must be withdrawn before the pledge is on the disk.
+    machine_.lease.set_pledged(true);
+    calls_.extended();
+  }
   machine_.jobs.post([this] { last_holder_.store(); });
 }
 

@@ -3,8 +3,10 @@
 //
 // - A primary *overstays*: its term is extended again and again. When the store is back it renews the lease in the
 //   same epoch, or finds that another node has taken it.
-// - A node that starts *resumes* its last epoch. When the store is back it is elected as any candidate is.
-// - Any other node refuses writers at once. So does a primary at the level backup.
+// - A last primary that starts, or whose term has ended for lack of a voter, *resumes* its epoch. When the store is
+//   back it is elected as any candidate is.
+// - Any other node refuses writers at once, and follows the roster's primary. A primary at the level backup refuses
+//   them too.
 //
 // With another lease this class does nothing.
 //
@@ -22,6 +24,7 @@
 #include "node/cluster/other_nodes.h"
 #include "node/failover/last_holder_file.h"
 #include "node/failover/lease_client.h"
+#include "node/failover/primary_tracker.h"
 #include "node/failover/role_jobs.h"
 #include "node/failover/standby_server.h"
 
@@ -34,11 +37,12 @@ class StoreOutage {
     const RoleSettings& settings;
     const RoleState& state;
     LeaseClient& lease;
+    PrimaryTracker& tracker;
     const StandbyServer& standby;
     RoleJobs& jobs;
   };
   struct Calls {
-    std::function<void()> extended;                         // the term has a later end
+    std::function<void()> extended;                         // the term has a later end, or a pledge
     std::function<void(const std::string& reason)> resume;  // begins a term
     std::function<void(const Error& why)> step_down;
   };
@@ -55,8 +59,11 @@ class StoreOutage {
   // Answers whether the term so far was a resumed one.
   bool lease_acquired(Epoch epoch);
   void became_primary();
-  // Before the lease can pass to another node. By a job of RoleJobs.
-  void hands_off();
+  // Before the lease can pass to another node. kUnavailable: the node keeps its pledge. By a job of RoleJobs.
+  Status hands_off();
+  // Keeps an operator's stop or start of the application for this node's next terms, until the roster has it. It is
+  // on the disk before the next job of RoleJobs runs.
+  void keep_hold(bool holds);
 
   bool is_store_away() const { return is_in_bucket_ && machine_.lease.backend().is_away(); }
   // Whether this node is no primary, and cannot become one before the store is back. Any thread.
@@ -67,7 +74,7 @@ class StoreOutage {
   // From a resumption until the node acquires the lease. Any thread.
   bool is_resumed() const { return is_resumed_; }
   // Whether nothing that is known so far rules a resumption out.
-  bool may_resume() const { return last_holder_.epoch() != Epoch() && refusal_.empty(); }
+  bool may_resume() const { return was_holder() && !is_resumption_refused_; }
   // Whether this node has led past its lease, and has not held it since. Once.
   bool take_overstayed() { return std::exchange(has_overstayed_, false); }
   // For people, to stand before the lease's own trouble. Empty: the store is not away.
@@ -77,14 +84,20 @@ class StoreOutage {
   int64_t now_ms() const { return parts_.env.clock.boottime_ms(); }
   bool has_standby() const;
   int64_t wanted_stay_ms() const;
+  bool awaits(const Inquiry& inquiry) const;
   void ask_voters(const RosterKeeper& keeper);
   void try_to_overstay(const std::vector<Witness>& voters, int64_t asked_ms);
   void overstay(int64_t until_ms, bool is_exclusive);
+  bool was_holder() const;
   bool is_last_holder() const;
-  void try_to_resume();
+  void follow_last_primary();
+  void survey_nodes();
+  void try_to_resume(const std::vector<Witness>& nodes);
+  void note_pledge(bool is_silent);
+  void note_hold();
   void note_whether_past_lease();
   void note_whether_joining();
-  void set_last_epoch(Epoch epoch);
+  void remember(const std::function<void(LastHolder&)>& change);
 
   const RoleParts& parts_;
   const Parts machine_;
@@ -93,10 +106,13 @@ class StoreOutage {
   const int64_t ttl_ms_ = parts_.options.lease.coordinator.ttl_ms;
   LastHolderFile last_holder_{parts_.env.files, parts_.options.data_dir, parts_.env.log};
   std::unique_ptr<Inquiry> inquiry_;  // of the voters, in this term
-  int64_t asked_ms_ = 0;
+  std::unique_ptr<Inquiry> survey_;   // of the roster's nodes, between terms
+  int64_t asked_ms_ = 0;              // of either
   int64_t resume_at_ms_ = 0;
+  int64_t store_at_ms_ = 0;
   int64_t joins_until_ms_ = 0;
-  std::string refusal_;  // the rule's last one in this outage
+  std::string refusal_;                 // the rule's last one in this outage
+  bool is_resumption_refused_ = false;  // and no answer of a node would change that
   bool is_past_lease_ = false;
   bool has_overstayed_ = false;
   std::atomic<bool> is_resumed_{false};
