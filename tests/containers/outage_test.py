@@ -411,6 +411,23 @@ class Standby(OutageCase, ProxyCase):
         self.cut_off(*nodes)
         self.until_told(active.start(wait=False), REFUSES + "it may have given the lease away")
 
+    def test_the_application_stops_and_starts_without_the_store(self):
+        active, standby = nodes = self.confirming_pair()
+        self.assertIn("a failover before it is back would undo that", active.output("app", "stop"))
+        starts = (self.top / "starts").read_text()
+        self.lose_standby(nodes)
+        active.kill()
+        for node in nodes:
+            node.start(wait=False)
+        self.until_told(primary_of([active]), "an operator has stopped the application")
+        self.assertEqual((self.top / "starts").read_text(), starts)
+        self.succeeds(active, "app", "start")
+        self.assert_confirms(nodes, [1, 2, 3])
+        self.succeeds(active, "app", "stop")
+        self.until_elected(nodes)
+        until(lambda: "held 1" in (standby.data / "roster").read_text())
+        self.assertEqual((self.top / "starts").read_text(), starts + "\n")
+
     def test_an_emptied_standby_does_not_go_on_from_the_store_alone(self):
         self.waits_for_the_primary(lambda standby: shutil.rmtree(standby.data))
 

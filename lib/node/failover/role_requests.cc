@@ -411,19 +411,20 @@ Result<std::string> RoleRequests::carry_out(const std::string& action) {
     return Error(ErrorCode::kUnsupported,
                  "this is for an application that runs on the primary alone, by if-primary; this node has none");
   }
-  TRY(note_hold(action == "stop"));
+  const bool is_noted = TRY(note_hold(action == "stop"));
+  const std::string unnoted = is_noted ? "" : ". The store is away, so a failover before it is back would undo that";
   const Status stopped = action == "start" ? Status() : stop_application();
   if (action == "stop") {
     TRY(stopped);
     return std::string("the application is stopped until 'litefs app start'") +
-           (parts_.elects() ? "" : ", or until this node restarts");
+           (parts_.elects() ? unnoted : ", or until this node restarts");
   }
   ApplicationCheck check(parts_, machine_, interruption());
   parts_.access.run([this] { machine_.standby().set_held(false); });
   TRY(stopped);
   const Status started = check.wait_here();
   if (!started.ok()) return started.error().with_context("the application has not answered");
-  return std::string("the application runs");
+  return "the application runs" + unnoted;
 }
 
 // As a job, so that no handoff has the proxy's gate meanwhile.
@@ -437,20 +438,23 @@ Status RoleRequests::stop_application() {
   });
 }
 
-// In the roster, so that no successor starts the application in the midst of a migration.
-Status RoleRequests::note_hold(bool holds) {
-  if (!parts_.elects()) return {};
+// In the roster, so that no successor starts the application in the midst of a migration. False: only this node has
+// noted it so far, as the store is away.
+Result<bool> RoleRequests::note_hold(bool holds) {
+  if (!parts_.elects()) return true;
   const RoleState& state = machine_.state();
-  bool is_noted = false;
+  bool is_noted = false, is_kept = false;
   const auto note = [&] {
     if (!state.keeper()) return true;
     state.keeper()->set_holds_application(holds);
     is_noted =
         state.keeper()->roster().holds_application == holds && state.keeper()->next_roster().holds_application == holds;
-    return is_noted;
+    is_kept = machine_.outage().is_store_away();
+    if (is_kept) machine_.outage().keep_hold(holds);
+    return is_noted || is_kept;
   };
   wait(kPassMaxMs, note);
-  if (is_noted) return {};
+  if (is_noted || is_kept) return is_noted;
   parts_.access.run([&] {
     if (state.keeper()) state.keeper()->set_holds_application(machine_.standby().is_held());
   });

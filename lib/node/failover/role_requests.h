@@ -66,7 +66,7 @@ class RoleRequests {
   Error take_role_back(const Error& why);
   Result<std::string> carry_out(const std::string& action);
   Status stop_application();
-  Status note_hold(bool holds);
+  Result<bool> note_hold(bool holds);
   Result<std::string> change_on_read_replica(const std::vector<std::string>& words);
   bool has_read_replica_at(const std::string& url);
   Result<std::string> change_members(const std::vector<std::string>& words);
