@@ -26,6 +26,7 @@
  * NO_LOSS           check that no primary lacks a write that an earlier epoch of its generation has confirmed
  * BACKUP            the lease is in the bucket, and the backup confirms writes. Otherwise a quorum does
  * STANDBY           with BACKUP: all voters together confirm writes too. They are nodes 0 and 1 at first, and change
+ * RESUMES           with STANDBY: node 0 may pledge, lose its power, and resume epoch 1 (lib/node/authority/outage.h)
  * FORCE             one promotion may be forced
  * WIPE              a set of nodes, as bits. One disk may be emptied, lose DATA/node, or become a copy of a peer's
  * ROLLBACK          such a set. One disk may be replaced by an earlier copy of itself
@@ -91,6 +92,8 @@ byte granted;         /* the highest epoch, where the voters can change */
 byte note;            /* the voters, as in Term */
 
 byte all_voters = (STANDBY -> 3 : 0); /* the ids that can confirm in the backup's place; none, or at least two */
+byte pledge;                          /* all_voters, as node 0 has them on its disk; 0: it has no pledge */
+#define IS_FIRST_PRIMARY (RESUMES && n == 0 && disk[0].seen == 1)
 #define COUNTS_REPLICAS (!BACKUP || STANDBY)
 
 byte backup_log;
@@ -391,6 +394,7 @@ inline admit(m) {
 /* The same for STANDBY. The voters become the primary and node m, or the primary alone if that is m. */
 #define PAIR_WITH(m) (m == n -> 0 : BIT(ID(n)) | BIT(ID(m)))
 #define MAY_PAIR(m) (STANDBY && term[n].role == PRIMARY && OWNS_BACKUP && all_voters != PAIR_WITH(m) && \
+                     (!IS_FIRST_PRIMARY || pledge == 0 || BUG_BREAKS_PLEDGE) && \
                      (backup_log == disk[n].log || m != n && VOUCHED_BY(ID(m)) == disk[n].log || BUG_DROPS_VOTER_EARLY))
 
 inline pair_with(m) {
@@ -398,6 +402,29 @@ inline pair_with(m) {
   all_voters = PAIR_WITH(m);
   term[n].all_voters = all_voters;
   confirm_by_quorum()
+}
+
+/* ---- an outage of the store: lib/node/failover/store_outage.cc ---- */
+
+/* A write is synced before it is confirmed, or uploaded. */
+inline lose_power() {
+  end_term(n);
+  for (k : 0 .. WRITES - 1) { disk[n].log = (confirmed_in[k] == 0 -> disk[n].log & ~BIT(k) : disk[n].log) }
+  k = 0;
+  printf("node %d loses its power, and is left with the log %d\n", n, disk[n].log)
+}
+
+#define AGREES(m) ((!(pledge & BIT(m)) || disk[m].seen == 1) && \
+                   (HAS_ALL(disk[n].log, disk[m].log) || BUG_RESUMES_BEHIND))
+#define MAY_RESUME (IS_FIRST_PRIMARY && pledge != 0 && AGREES(1) && AGREES(2))
+
+inline resume() {
+  printf("node %d resumes its epoch\n", n);
+  end_term(n);
+  term[n].role = PRIMARY;
+  term[n].heard = BIT(ID(n));
+  term[n].all_voters = pledge;
+  term[n].began_with = disk[n].log
 }
 
 /* ---- disks ---- */
@@ -479,6 +506,9 @@ end:
   :: d_step { MAY_PAIR(n) -> pair_with(n) }
   :: d_step { term[n].role == PRIMARY && writes < WRITES -> write() }
   :: d_step { BACKUP && term[n].role == PRIMARY && OWNS_BACKUP -> upload() }
+  :: d_step { IS_FIRST_PRIMARY && term[n].role == PRIMARY -> pledge = (pledge == 0 -> term[n].all_voters : 0) }
+  :: d_step { IS_FIRST_PRIMARY && pledge != 0 -> lose_power() }
+  :: d_step { MAY_RESUME -> resume() }
   /* Candidates then go by their own copies of the roster, which may be old. */
   :: d_step { note & BIT(n) -> printf("the lease comes back empty\n"); note = note & ~BIT(n); holder = NOBODY }
   :: d_step { WIPE & BIT(n) && MAY_LOSE_DISK -> forget(0) }

@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 MODEL = Path(__file__).with_name("authority.pml")
-OPTIONS = {"BACKUP", "STANDBY", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
+OPTIONS = {"BACKUP", "STANDBY", "RESUMES", "FORCE", "WIPE", "ROLLBACK", "MOVES", "SILENT_ROLLBACK", "NOTE_GOES_BACK",
            *re.findall(r"\bBUG_\w+", MODEL.read_text())}
 COMPILER = shutil.which("clang-22") or "cc"  # clang compiles a verifier in less than half of gcc's time
 PROPERTIES = ("ONE_PRIMARY", "NO_LOSS")
@@ -30,6 +30,7 @@ SAFE = {
     "the backup": ("EPOCHS=3 WRITES=2 BACKUP", None),
     "the backup, force and a wiped disk": ("EPOCHS=3 WRITES=1 BACKUP FORCE WIPE=3", None),
     "a standby or the backup": ("EPOCHS=3 WRITES=1 BACKUP STANDBY", None),
+    "a primary that resumes": ("EPOCHS=2 WRITES=2 BACKUP STANDBY RESUMES", None),
 }
 MISTAKES = {
     "mistake: the majority is skipped": ("EPOCHS=2 WRITES=1 BUG_SKIPS_MAJORITY", "NO_LOSS"),
@@ -42,6 +43,10 @@ MISTAKES = {
     "mistake: no voter is asked beside the backup": ("EPOCHS=2 WRITES=1 BACKUP STANDBY BUG_SKIPS_VOTER", "NO_LOSS"),
     "mistake: a voter leaves before the backup has all": (
         "EPOCHS=2 WRITES=1 BACKUP STANDBY BUG_DROPS_VOTER_EARLY", "NO_LOSS"),
+    "mistake: a primary resumes with former voters": (
+        "EPOCHS=2 WRITES=1 BACKUP STANDBY RESUMES BUG_BREAKS_PLEDGE", "NO_LOSS"),
+    "mistake: a primary resumes behind a replica": (
+        "EPOCHS=2 WRITES=2 BACKUP STANDBY RESUMES BUG_RESUMES_BEHIND", "NO_LOSS"),
     "mistake: an empty node takes an empty lease": ("EPOCHS=2 WRITES=1 WIPE=3 BUG_LEADS_WITHOUT_ROSTER", "NO_LOSS"),
     "mistake: a candidate does not notice an emptied lease": (
         "EPOCHS=3 WRITES=1 WIPE=3 NOTE_GOES_BACK BUG_TRUSTS_OLD_LEASE", "NO_LOSS"),
@@ -63,6 +68,7 @@ DEEP = {
     "the backup": ("EPOCHS=4 WRITES=2 BACKUP", None),
     "a standby or the backup": ("EPOCHS=4 WRITES=2 BACKUP STANDBY", None),
     "a standby or the backup, and a wiped disk": ("EPOCHS=3 WRITES=1 BACKUP STANDBY WIPE=7", None),
+    "a primary that resumes": ("EPOCHS=3 WRITES=2 BACKUP STANDBY RESUMES", None),
     "a quorum and two moves": ("EPOCHS=3 WRITES=1 MOVES=6", None),
 }
 

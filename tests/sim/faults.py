@@ -7,7 +7,7 @@ import time
 
 import story as stories
 from acts import ACTS
-from acts.table import act, with_backup, with_lease, with_peers, with_regions
+from acts.table import act, with_backup, with_lease, with_peers, with_regions, with_standby_level
 from load import load
 from machine import MOMENT_S, Machine, within
 from model import Violation
@@ -126,6 +126,26 @@ def depose_primaries(site, node, ending):
             site.start(last)
             within(MOMENT_S, last.says_ready)
             end(last)
+
+
+@act(with_peers, with_standby_level, words=("kill", "power"), weight=0)
+def strike_in_outage(site, node, ending):
+    """The store is away. Nodes die under load and come back, and the store may do so at any moment."""
+    with load(site, node):
+        for each in site.nodes:
+            each.may_be_killed = True
+        site.store.reach(False)
+        time.sleep(site.dice.uniform(0, 3))
+        for _ in range(site.dice.randint(1, 3)):
+            victims = site.dice.sample(site.nodes, site.dice.randint(1, len(site.nodes)))
+            for each in victims:
+                each.control("power") if ending == "power" else each.halt(signal.SIGKILL)
+            time.sleep(site.dice.uniform(0, 4))
+            for each in victims:
+                site.start(each)
+            site.store.reach(site.dice.random() < 0.2)
+            time.sleep(site.dice.uniform(0, 4))
+            site.store.reach(False)
 
 
 @act(with_lease("bucket"), with_quorum_of_three, weight=0)

@@ -18,6 +18,7 @@ if host_machine.cpu_family() == 'x86_64'
     test('sim-groups', python, args: [simulate, '--with-groups', '--seed', '7'], kwargs: simulator_settings)
     test('sim-more-groups', python, args: [simulate, '--with-groups', '--seeds', '1..40'],
       kwargs: simulator_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds})
+    test('sim-outage', python, args: [simulate, '--seeds', '1..3', files('outage.txt')], kwargs: simulator_settings)
     test('sim-availability', python, args: [files('availability_test.py'), meson.project_build_root()],
       kwargs: simulator_settings)
     test('sim-more', python, args: [simulate, '--seeds', '20..200'],

@@ -10,7 +10,7 @@ from support.node import ROWS, insert
 
 from .disks import wipe
 from .processes import kill, stop
-from .table import act, alone, with_backup, with_chosen_files, with_lease, with_peers
+from .table import act, alone, with_backup, with_chosen_files, with_lease, with_peers, with_standby_level
 
 OBJECTS = ("format", "catalog/", "log/", "data/")
 
@@ -53,6 +53,25 @@ def outlast_store(site, how):
     if site.durability == "async" and len(site.nodes) == 1:
         site.until("asynchronous writes go on without the store", site.write)
     site.write()
+
+
+@act(with_peers, with_standby_level, words=("primary", "standby", "all"), weight=0)
+def restart_without_store(site, which):
+    """These nodes die while the store is away. When they are back, writes are confirmed without it."""
+    site.settle()
+    primary = site.until("there is a primary", site.primary)
+    site.until("all nodes vote", lambda: all(
+        (node.data / "roster").read_text().count("\nvoter ") == len(site.nodes) for node in site.nodes))
+    site.store.reach(False)
+    site.until("the primary outlasts its lease", lambda: "goes on without its lease" in str(primary.status()))
+    site.write()
+    victims = [node for node in site.nodes if which in ("all", "primary" if node is primary else "standby")]
+    for node in victims:
+        kill(site, node)
+    site.until("the term ends", lambda: not site.primary())
+    for node in victims:
+        site.start(node)
+    site.until("writes are confirmed without the store", lambda: site.write() and primary.does("sync"))
 
 
 @act(with_lease("bucket"), with_peers, weight=0)
