@@ -1,9 +1,11 @@
 #include "env/net/loop_uv.h"
 
 #include <signal.h>
+#include <sys/eventfd.h>
 #include <time.h>
 
 #include <array>
+#include <cerrno>
 #include <system_error>
 
 namespace litefs {
@@ -71,6 +73,12 @@ std::array<int, 4> descriptors_of(const uv_loop_t& loop) {
   return {uv_backend_fd(&loop), loop.async_io_watcher.fd, loop.signal_pipefd[0], loop.signal_pipefd[1]};
 }
 
+OwnedDescriptor make_wake_event() {
+  OwnedDescriptor event = OwnedDescriptor::from([] { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); });
+  if (event.get() < 0) throw std::system_error(errno, std::generic_category(), "cannot make an event loop");
+  return event;
+}
+
 struct TimerHandle {
   uv_timer_t uv;
   std::function<void()> fn;
@@ -112,16 +120,17 @@ class UvTimer final : public Timer {
 
 }  // namespace
 
-UvLoop::UvLoop(const Log& log) : log_(log) {
+UvLoop::UvLoop(const Log& log) : log_(log), wake_event_(make_wake_event()) {
   {
     ForkHold hold;
     // As for a thread that cannot be started. libuv's codes are negated values of errno.
     if (const int code = uv_loop_init(&loop_); code != 0)
       throw std::system_error(-code, std::generic_category(), "cannot make an event loop");
-    CHECK_EQ(uv_async_init(&loop_, &wake_, [](uv_async_t* h) { static_cast<UvLoop*>(h->data)->run_posted(); }), 0);
     for (int fd : descriptors_of(loop_)) note_descriptor(fd);
   }
+  CHECK_EQ(uv_poll_init(&loop_, &wake_, wake_event_.get()), 0);
   wake_.data = this;
+  uv_poll_start(&wake_, UV_READABLE, [](uv_poll_t* h, int, int) { static_cast<UvLoop*>(h->data)->run_posted(); });
   uv_prepare_init(&loop_, &before_poll_);
   before_poll_.data = this;
   uv_prepare_start(&before_poll_, [](uv_prepare_t* h) { static_cast<UvLoop*>(h->data)->end_turn(); });
@@ -181,7 +190,7 @@ void UvLoop::post(std::function<void()> fn) {
     first = posted_.empty();
     posted_.push_back(std::move(fn));
   }
-  if (first) uv_async_send(&wake_);
+  if (first) eventfd_write(wake_event_.get(), 1);
 }
 
 bool UvLoop::in_loop_thread() const {
@@ -229,6 +238,8 @@ uv_buf_t UvLoop::read_buffer() {
 
 // What these functions post runs in the next turn, so that sockets and timers get theirs.
 void UvLoop::run_posted() {
+  eventfd_t wakes = 0;
+  eventfd_read(wake_event_.get(), &wakes);
   std::vector<std::function<void()>> functions;
   {
     MutexLock lock(mutex_);

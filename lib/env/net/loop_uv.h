@@ -80,7 +80,9 @@ class UvLoop final : public EventLoop {
 
   Log log_;
   uv_loop_t loop_;
-  uv_async_t wake_;
+  // Not uv_async_t: libuv 1.44 spins and yields if the woken loop preempts the sender, which can cost milliseconds.
+  const OwnedDescriptor wake_event_;
+  uv_poll_t wake_;
   uv_prepare_t before_poll_;  // after timers, before the loop sleeps
   uv_check_t after_poll_;
   std::vector<UvSocket*> marked_;
