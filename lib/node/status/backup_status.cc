@@ -47,7 +47,7 @@ std::string backup_text(const BackupStatus& backup, int64_t now_wall_ms) {
   out += backup_state_name(backup.state) + backup_lag_text(backup) + "\n    ";
   out += backup.uploaded_at_ms == 0 ? "no upload since the start"
                                     : "last upload " + backup_age_text(backup.uploaded_at_ms, now_wall_ms);
-  out += backup.verified_at_ms == 0 ? "   not verified yet"
+  out += backup.verified_at_ms == 0 ? "   not verified yet by a node"
                                     : "   verified " + backup_age_text(backup.verified_at_ms, now_wall_ms);
   if (backup.stored_bytes != 0) out += "   " + size_text(backup.stored_bytes) + " stored";
   if (!backup.error.empty()) out += "\n    error: " + printable(backup.error);

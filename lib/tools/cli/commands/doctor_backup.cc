@@ -119,7 +119,7 @@ void examine_running_backup(Examination& exam, const Json& backup) {
   if (exam.findings.size() == findings_before) {
     const std::string verified = backup["verified_at"].text();
     exam.ok(kBackupCheck, (lag_ms == 0 ? "the store has all commits" : "lag " + duration_text(lag_ms)) +
-                              (verified.empty() ? "; not verified yet" : "; verified at " + verified));
+                              (verified.empty() ? "; not verified yet by a node" : "; verified at " + verified));
   }
   if (const std::string gap = backup["gap_at"].text(); !gap.empty() && is_recent_gap(gap)) {
     exam.warning(kBackupCheck, "some transactions before " + gap + " were skipped, and cannot be restored",
