@@ -1,5 +1,6 @@
-"""A Node.js application as `litefs init` sets it up on three nodes, on PostgreSQL with two standbys, and unreplicated
-behind HAProxy. Both clusters wait until the primary and one copy have synced a write. Needs root.
+"""A Node.js application as `litefs init` sets it up on three nodes, on PostgreSQL with two standbys (without and behind
+HAProxy), and unreplicated behind HAProxy. Both clusters wait until the primary and one copy have synced a write.
+Needs root.
 
 It needs Debian's postgresql, haproxy and wrk, Node.js 22, and the npm package pg in NODE_PATH. The contenders take
 turns. JSON lines with medians go to standard output. LITEFS_BIN names another build.
@@ -113,19 +114,26 @@ def load(port, clients, script):
     return float(re.search(r"Requests/sec:\s+([\d.]+)", text)[1]), float(slow) * MILLISECONDS[unit]
 
 
+def start_haproxy(stack, directory, port, target):
+    settings = Path(directory, f"haproxy-{port}.cfg")
+    settings.write_text(HAPROXY_SETTINGS.format(port=port, target=target))
+    return spawn(stack, "haproxy", "-db", "-f", settings)
+
+
 def web(stack, directory, options):
     top, alone = Path(tempfile.mkdtemp(dir=directory)), new_port()
     site, syncs = NodeStandby(directory, LITEFS), not options.unsynced
     for node in () if syncs else site.nodes:
         node.config_file.write_text(node.config_file.read_text().replace("durable: true", "durable: false"))
     stack.enter_context(site)
-    ports = {"primary": site.active.proxy_port, "standby": site.port, "postgres": new_port(), "haproxy": new_port()}
-    (top / "haproxy.cfg").write_text(HAPROXY_SETTINGS.format(port=ports["haproxy"], target=alone))
+    ports = {"primary": site.active.proxy_port, "standby": site.port, "postgres": new_port(),
+             "postgres_haproxy": new_port(), "haproxy": new_port()}
+    start_haproxy(stack, top, ports["postgres_haproxy"], ports["postgres"])
     place = f"postgres:{start_postgres(stack, directory, syncs)}"
     pids = {"litefs": [node.process.pid for node in site.nodes],
             "postgres": [spawn(stack, *APPLICATION, ports["postgres"], place), *postgres_pids(directory)],
             "haproxy": [spawn(stack, *APPLICATION, alone, top / "alone.db"),
-                        spawn(stack, "haproxy", "-db", "-f", top / "haproxy.cfg")]}
+                        start_haproxy(stack, top, ports["haproxy"], alone)]}
     (top / "read").write_text("")
     (top / "write").write_text('wrk.method = "POST"; wrk.body = "x"')
     for port in ports.values():
