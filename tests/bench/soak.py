@@ -56,9 +56,10 @@ class Writer(threading.Thread):
 def configure(top, minio, hook_port):
     nodes = [Node(top, f"node{number}", "serve") for number in (1, 2, 3)]
     ports, app_port = [new_port() for _ in nodes], new_port()
-    (top / "app").mkdir()
+    files = nodes[0].directory / "app"  # `init` gives the other nodes such a folder
+    files.mkdir(parents=True)
     os.environ.update(minio.environment(), PROGRAM=str(LITEFS), HOOK=f"http://127.0.0.1:{hook_port}/")
-    sandbox.command(LITEFS, "init", "-dir", top, *(f"localhost:{node.port}" for node in nodes), "-app-dir", top / "app",
+    sandbox.command(LITEFS, "init", "-dir", top, *(f"localhost:{node.port}" for node in nodes), "-app-dir", files,
                     "-backup", minio.url("soak"), "-encrypt", "-listen", f"127.0.0.1:{ports[0]}",
                     "-target", f"127.0.0.1:{app_port}", "--", sys.executable, "-B", APPLICATION, str(app_port))
     for node in nodes:
