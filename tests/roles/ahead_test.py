@@ -1,6 +1,7 @@
 """A large transaction travels while it is being written, so that few bytes are left at its commit."""
 
 import contextlib
+import fcntl
 import os
 import signal
 import subprocess
@@ -207,6 +208,31 @@ class Mishaps(Pair):
         until(lambda: self.line.carried() > carried + 200_000)
         self.assertGreater(self.commit(), 5 * MB)
         self.assert_agree()
+
+    def test_other_databases_pass_a_record_that_the_replica_is_putting_together(self):
+        self.start_pair()
+        self.primary.sql("other.db", WAL, "CREATE TABLE big(x)")
+        self.addCleanup(signal.signal, signal.SIGIO, signal.signal(signal.SIGIO, signal.SIG_IGN))
+        incoming = self.replica.data / "meta/app.db/incoming"
+
+        def has_passed():
+            self.spill(f"BEGIN; {rows(20)}", 20 * MB)
+            before = self.primary.position("app.db")
+            incoming.touch()
+            with open(incoming, "rb") as file:
+                # The replica's open waits for this lease, until the kernel takes it away.
+                fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+                self.write("COMMIT")
+                until(lambda: self.primary.position("app.db") != before)
+                time.sleep(1)  # for the record to be sent; a shorter pause only proves less
+                self.primary.sql("other.db", "INSERT INTO big VALUES(1)")
+                count = "SELECT count(*) FROM big"
+                until(lambda: self.replica.read("other.db", count) == self.primary.sql("other.db", count))
+                is_unwritten = os.fstat(file.fileno()).st_size == 0
+            self.assert_agree()
+            return is_unwritten
+
+        until(has_passed)
 
 
 class Responses(ProxyCase):

@@ -13,6 +13,15 @@ constexpr int64_t kApplyDelayMs = 2;
 // On a standby, and in a stream of commits that wait.
 constexpr int64_t kBatchApplyDelayMs = 10;
 constexpr uint64_t kStreamLengthMin = 16;
+// A job takes splices until they reach one of these. Waiting jobs are limited too, and 4 GiB make 16,384 splices.
+constexpr size_t kSplicesInJobMax = 16;
+constexpr size_t kSpliceBytesInJob = 4096;
+
+size_t memory_of(const std::vector<wire::LogSplice>& splices) {
+  size_t bytes = 0;
+  for (const wire::LogSplice& one : splices) bytes += one.own.size() + one.parts.size() * sizeof(wire::LogSplice::Part);
+  return bytes;
+}
 
 }  // namespace
 
@@ -46,6 +55,7 @@ void ApplyQueue::forget_records() {
 
 // On a worker, as closing a large file takes time.
 void ApplyQueue::drop_ahead() {
+  splices_.clear();
   if (ahead_) strand_->post([ahead = std::move(ahead_)]() mutable { ahead.reset(); });
 }
 
@@ -62,11 +72,23 @@ void ApplyQueue::add(const wire::Ahead& ahead) {
 }
 
 void ApplyQueue::add_splice(const wire::LogSplice& splice) {
-  run({.bytes = splice.piece_bytes(), .brings_data = true},
-      [file = ahead_, splice = std::make_shared<wire::LogSplice>(splice)](Database& database) -> Status {
-        if (!file) return Error(ErrorCode::kCorrupt, "a record refers to pages that have not come ahead of it");
-        return database.records().append_large(TRY(file->piece_of(*splice)));
-      });
+  splices_.push_back(splice);
+  if (splices_.size() == kSplicesInJobMax || memory_of(splices_) >= kSpliceBytesInJob) flush_splices();
+}
+
+// The job counts by its memory, not by the pieces that it makes. A few bytes on the line stand for a whole piece, so a
+// pause of the connection would keep other databases' commits behind most of the record.
+void ApplyQueue::flush_splices() {
+  if (splices_.empty()) return;
+  auto splices = std::make_shared<std::vector<wire::LogSplice>>(std::exchange(splices_, {}));
+  run({.bytes = memory_of(*splices), .brings_data = true}, [file = ahead_, splices](Database& database) -> Status {
+    if (!file) return Error(ErrorCode::kCorrupt, "a record refers to pages that have not come ahead of it");
+    for (const wire::LogSplice& splice : *splices) {
+      const Bytes piece = TRY(file->piece_of(splice));
+      TRY(database.records().append_large(piece));
+    }
+    return {};
+  });
 }
 
 bool ApplyQueue::add_record(Bytes record) {
@@ -82,6 +104,7 @@ bool ApplyQueue::add(const wire::Commit& commit) {
 }
 
 bool ApplyQueue::add(const IncomingPiece& piece) {
+  if (!piece.splice) flush_splices();
   if (piece.ends) drop_ahead();
   if (piece.ends) commit_ = piece.committed ? std::nullopt : std::optional(piece.commit.value_or(TxId()));
   if (piece.begins && piece.ends) return add_record(Bytes(piece.bytes.begin(), piece.bytes.end()));

@@ -107,6 +107,7 @@ class ApplyQueue {
   bool add_record(Bytes record);
   void begin_large(ByteView first_piece);
   void add_splice(const wire::LogSplice& splice);
+  void flush_splices();
   void drop_ahead();
   void forget_records();
   void apply_soon();
@@ -134,6 +135,7 @@ class ApplyQueue {
   TxId large_through_;          // that record's TXID
   bool large_ = false;          // that record goes to the disk in pieces
   std::shared_ptr<AheadFile> ahead_;  // only jobs use it. Null: nothing has come ahead of the next record
+  std::vector<wire::LogSplice> splices_;  // that have no job yet
   std::shared_ptr<std::atomic<bool>> broken_ = std::make_shared<std::atomic<bool>>(false);
 };
 
