@@ -23,6 +23,7 @@ struct CommitBatch {
   // Through which the log is committed; nothing: all of it.
   std::optional<TxId> commit{};
   bool only_commits = false;  // its record has been told before, when it was prepared
+  bool is_large = false;      // one transaction, which this node has captured and found too large for `records`
   // Empty: they are too large to be held in memory, and are in the log alone.
   std::vector<Record> records;
   size_t bytes = 0;  // of all records

@@ -37,6 +37,13 @@ bool covers_files(const std::string& name, bool is_for_response) {
   return name.empty() || (name == kArchiveName && is_for_response);
 }
 
+// Whether the application has a database besides this one.
+bool has_other_database(Store& store, const std::string& name) {
+  return std::ranges::any_of(store.all(), [&](const std::shared_ptr<Database>& other) {
+    return other->name() != name && other->name() != kArchiveName && other->exists();
+  });
+}
+
 bool is_mounted(const Options& options) { return !options.fuse_dir.empty() && !options.program.serve.is_on; }
 
 // With journal_mode MEMORY or OFF, and with some journals that are passed through, no request to a mount tells of a
@@ -511,7 +518,9 @@ void OutputGate::warn_if_held_up(const Round& round) {
   const int64_t waited_ms = (parts_.env.clock.monotonic_ns() - round.began_ns) / 1'000'000;
   if (waited_ms < kHeldUpMs) return;
   for (const auto& [name, position] : round.positions) {
-    if (!relay_.take_large(name, position.txid) || parts_.store.all().size() < 2) continue;
+    // All databases share an upload, so names do not help there.
+    if (!relay_.take_large(name, position.txid) || durability_.wanted_of(name).needs_store()) continue;
+    if (!has_other_database(parts_.store, name)) continue;
     parts_.env.log
         .warning(
             "a large transaction has held up all responses that name no databases; name them in the header "

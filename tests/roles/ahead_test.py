@@ -235,25 +235,77 @@ class Mishaps(Pair):
         until(has_passed)
 
 
-class Responses(ProxyCase):
+class HeldUp(ProxyCase):
+    def start_pair(self, *names, prepare=lambda node: None):
+        durability = {"replicas": 1, "at": "response", "timeout": "1h"}
+        self.primary, self.replica = nodes = self.proxied(2, start=False, durability=durability)
+        for node in nodes:
+            prepare(node)
+        start_all(nodes)
+        for name in names:
+            self.primary.sql(name, *([WAL] if self.way == "serve" else []), "CREATE TABLE big(x)")
+
+    @contextlib.contextmanager
+    def late_replica(self):
+        self.replica.freeze()
+        yield
+        self.replica.process.send_signal(signal.SIGCONT)
+
+    def is_warned_after(self, *statements, delay=None):
+        """They write app.db while the context `delay` holds responses up."""
+        with delay or self.late_replica():
+            self.primary.sql("app.db", *statements)
+            response = later(ask, self.primary, url("/sql", db="app.db", q="SELECT count(*) FROM big"))
+            time.sleep(1.5)  # how long the delay lasts
+        self.assertEqual(response.result().status, 200)
+        return self.primary.logged("name them in the header Litefs-Databases or in proxy.scopes")
+
+
+class Responses(HeldUp):
     way = "serve"
 
     def test_the_log_names_the_remedy_if_a_large_transaction_holds_up_other_databases(self):
-        primary, replica = self.proxied(2, durability={"replicas": 1, "at": "response", "timeout": "1h"})
-        for name in "app.db", "other.db":
-            primary.sql(name, WAL, "CREATE TABLE big(x)")
-        read = url("/sql", db="other.db", q="SELECT count(*) FROM big")
+        self.start_pair("app.db", "other.db")
+        until(lambda: self.is_warned_after(rows(2)))
+        self.assertTrue(self.primary.logged("proxy.scopes database=app.db"))
 
-        def is_told():
-            replica.freeze()
-            primary.sql("app.db", rows(2))
-            response = later(ask, primary, read)
-            time.sleep(1.5)  # how long the replica is late
-            replica.process.send_signal(signal.SIGCONT)
-            self.assertEqual(response.result().status, 200)
-            return primary.logged("name them in the header Litefs-Databases or in proxy.scopes database=app.db")
+    def test_the_archive_of_the_files_is_no_other_database(self):
+        def with_files(node):
+            (node.directory / "files").mkdir()
+            node.configure(files={"dir": str(node.directory / "files")})
 
-        until(is_told)
+        self.start_pair("app.db", prepare=with_files)
+        (self.primary.directory / "files/note").write_text("a note")
+        until((self.replica.directory / "files/note").exists)
+        self.assertFalse(self.is_warned_after(rows(2)))
+
+    def test_names_are_no_remedy_if_responses_wait_for_the_backup(self):
+        (store := self.top / "store").mkdir()
+        sandbox.command("mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", store)
+
+        def with_backup(node):
+            node.configure(backup={"url": f"file://{store}/backup"})
+            node.config["durability"] = {"level": "backup", "timeout": "1h"}
+
+        @contextlib.contextmanager
+        def full_store():
+            with open(store / "filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):
+                while True:
+                    filler.write(bytes(MB))
+            yield
+            (store / "filler").unlink()
+
+        self.start_pair("app.db", "other.db", prepare=with_backup)
+        self.succeeds(self.primary, "sync")
+        self.assertFalse(self.is_warned_after(rows(2), delay=full_store()))
+
+
+class ResponsesOnMount(HeldUp):
+    def test_a_small_transaction_over_two_databases_is_not_called_large(self):
+        self.start_pair("app.db", "other.db")
+        self.assertFalse(self.is_warned_after(f"ATTACH '{self.primary.mount}/other.db' AS other", "BEGIN",
+                                              "INSERT INTO main.big VALUES(1)", "INSERT INTO other.big VALUES(1)",
+                                              "COMMIT"))
 
 
 main()

@@ -250,6 +250,7 @@ Status TransactionRecorder::commit_record(RecordEncoder& encoder, const RecordHe
     group_.end = info;
     return {};
   }
+  batch_.commits.is_large = large;
   if (large) return publish_batch();
   CommitBatch::Record item{info, encoder.take()};
   item.info.record_bytes = item.bytes.size();

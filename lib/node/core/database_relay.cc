@@ -30,7 +30,7 @@ bool DatabaseRelay::wait_change(uint64_t seen, Runtime& runtime, Runtime::TimePo
 void DatabaseRelay::committed(const std::string& name, CommitBatch batch) {
   // To wake the loop costs a commit more than most of what else is done with it.
   if (!peers_->has_peers()) return;
-  if (batch.records.empty() && !batch.only_commits) {
+  if (batch.is_large) {
     MutexLock lock(mutex_);
     last_large_ = {name, batch.after.txid};
   }
