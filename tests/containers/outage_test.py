@@ -209,6 +209,8 @@ class Containers(OutageCase, ContainerCase):
         container.end()
         self.relay.down()
         self.assertTrue(container.run().add(2))
+        self.relay.up()
+        self.assert_stored(container, [0, 1, 2])
 
     def test_an_empty_disk_waits_and_then_gets_the_writes_of_the_outage(self):
         self.use_s3()
@@ -388,7 +390,7 @@ class Standby(OutageCase, ProxyCase):
         until(lambda: ask(active, "/").text == "[1, 2, 3]\n")
         self.assertEqual(active.log.read_text().count("knows of no later primary"), 0)
 
-    def test_nor_if_its_disk_lacks_what_the_standby_has(self):
+    def test_a_primary_first_takes_back_what_only_the_standby_still_has(self):
         active, standby = nodes = self.confirming_pair()
         active.kill()
         for name in "db", "meta":
@@ -399,11 +401,12 @@ class Standby(OutageCase, ProxyCase):
         for name in "db", "meta":
             shutil.rmtree(active.data / name)
             (self.top / name).rename(active.data / name)
-        self.until_told(active.start(wait=False), REFUSES + f"'{standby.name}' may have commits that it lacks")
-        self.reconnect(*nodes)
-        primary_of(nodes).until_rows([1, 2, 3])
+        active.start(wait=False)
+        self.assert_confirms(nodes, [1, 2, 3, 4])
+        self.until_elected(nodes)
+        self.assert_stored(active, [1, 2, 3, 4])
 
-    def test_nor_if_it_has_died_before_it_has_noticed_the_outage(self):
+    def test_it_does_not_resume_if_it_has_died_before_it_has_noticed_the_outage(self):
         active, standby = nodes = self.pair_at("standby-or-backup")
         self.cut_off(standby)
         active.kill()

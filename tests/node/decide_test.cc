@@ -412,9 +412,53 @@ void judge_outage(unsigned faults, bool is_running, bool has_replicas) {
 
   const bool may_be_second = is_copy || has_promised || (has_replicas && (voter_is_silent || voter_has_promised));
   const bool needs_lease = is_strict || (roster.stays_ms == 0 && (confirms || has_standby));
-  const bool may_be_behind = has_replicas && (roster.stays_ms == 0 || has_other_voters || voter_has_more);
+  const bool may_be_behind = has_replicas && (roster.stays_ms == 0 || has_other_voters);
   const bool cannot_start = !is_running && (has_handed_off || lacks_file || is_empty || may_be_behind);
   REQUIRE((decide(evidence).verb == Verb::kLead) == !(may_be_second || needs_lease || cannot_start));
+}
+
+// The pledged primary of two voters has restarted with `own`, and its standby has `standbys`.
+Evidence restart_in_outage(const Options& options, const std::vector<wire::DatabaseHeld>& own, Position standbys) {
+  Evidence evidence{Occasion::kOutage, options, witness_of(0, own)};
+  evidence.peers = {witness_of(1, {{"a", DatabaseId{1}, standbys}})};
+  for (Witness* witness : {&evidence.self, &evidence.peers[0]}) {
+    witness->answer->seen = witness->answer->synced = Epoch{3};
+    witness->answer->seen_of = id_of_node(0);
+  }
+  Roster& roster = evidence.lease.roster = roster_of_three(false);
+  roster.voters.resize(2);
+  roster.nodes.resize(2);
+  roster.stays_ms = 5000;
+  roster.epoch = Epoch{3};
+  evidence.disk.pledge = pledge_of(roster);
+  return evidence;
+}
+
+Position position_at(uint64_t epoch, uint64_t txid) { return LogState{epoch, txid, 0, 0}.position(); }
+
+TEST_CASE("a primary that resumes takes a standby's copy only if that has all of its own log") {
+  const Options options = options_with_lease(LeaseType::kBucket);
+  const auto fetches = [&](const std::vector<wire::DatabaseHeld>& own, uint64_t txid) {
+    const Decision decision = decide(restart_in_outage(options, own, position_at(3, txid)));
+    return decision.verb == Verb::kLead ? static_cast<int>(decision.fetches.size()) : -1;
+  };
+  const wire::DatabaseHeld sound{"a", DatabaseId{1}, position_at(3, 7)}, other{"b", DatabaseId{2}, position_at(3, 1)};
+  const wire::DatabaseHeld log_end{"a", DatabaseId(), sound.position}, stray{"a", DatabaseId{1}, position_at(0, 8)};
+  REQUIRE(fetches({sound}, 6) == 0);
+  REQUIRE(fetches({sound}, 8) == 1);
+  REQUIRE(fetches({other}, 1) == 1);
+  REQUIRE(fetches({log_end, stray}, 7) == 1);
+  REQUIRE(fetches({log_end, stray}, 6) == -1);
+  REQUIRE(fetches({stray, other}, 9) == -1);
+}
+
+TEST_CASE("a primary does not resume on the word of a voter whose disk has gone back") {
+  const Options options = options_with_lease(LeaseType::kBucket);
+  Evidence evidence = restart_in_outage(options, {{"a", DatabaseId{1}, position_at(3, 7)}}, position_at(3, 7));
+  evidence.lease.roster.stamps[id_of_node(1)] = evidence.peers[0].answer->stamp = 20;
+  REQUIRE(decide(evidence).verb == Verb::kLead);
+  evidence.peers[0].answer->stamp = 19;
+  REQUIRE(decide(evidence).verb == Verb::kWait);
 }
 
 TEST_CASE("while the bucket is away only its last holder leads, and only if that breaks no promise") {

@@ -3,6 +3,7 @@
 import datetime
 import random
 import signal
+import threading
 import time
 
 import story as stories
@@ -146,6 +147,28 @@ def strike_in_outage(site, node, ending):
             site.store.reach(site.dice.random() < 0.2)
             time.sleep(site.dice.uniform(0, 4))
             site.store.reach(False)
+
+
+@act(with_peers, with_standby_level, words=("kill", "power"), weight=0)
+def resume_under_load(site, node, ending):
+    """The store is away. The primary dies under load, and leads again without the store."""
+    with load(site, node) as writers:
+        primary = site.until("there is a primary", site.primary)
+        site.until("all nodes vote", lambda: "\nstays " in (primary.data / "roster").read_text())
+        site.store.reach(False)
+        site.until("the primary outlasts its lease", lambda: "goes on without its lease" in str(primary.status()))
+        primary.may_be_killed = True
+        burst = threading.Thread(target=writers.commit_in_burst, args=(primary, "PRAGMA synchronous=NORMAL;"))
+        before = primary.status().get("databases")
+        burst.start()
+        within(MOMENT_S, lambda: primary.status().get("databases") != before)
+        time.sleep(site.dice.uniform(0, 0.02))
+        primary.control("power") if ending == "power" else primary.halt(signal.SIGKILL)
+        burst.join()
+        site.start(primary)
+        site.until("the primary resumes", primary.is_primary)
+        time.sleep(site.dice.uniform(0, 3))
+        site.store.reach(True)
 
 
 @act(with_lease("bucket"), with_quorum_of_three, weight=0)

@@ -66,9 +66,9 @@ class Load:
             if node.does("sync") and node.status().get("epoch") == status["epoch"] and node.process is process:
                 self.confirmed |= rows
 
-    def commit_in_burst(self, node):
+    def commit_in_burst(self, node, *settings):
         """Nobody waits for these commits, and the model does not know of them."""
-        node.converse(CREATE_PADDING, *(f"{PADDING.format(slot, 10)};" for slot in range(BURST)))
+        node.converse(*settings, CREATE_PADDING, *(f"{PADDING.format(slot, 10)};" for slot in range(BURST)))
 
     def write_on(self, node):
         connections = 0

@@ -14,8 +14,8 @@
 // So whichever note a successor finds, it needs a promise of those voters, and waits. A voter stores its promise
 // before it acts on it, and a restart does not forget it. So if each voter still names no later epoch, no successor
 // has begun, even if one has taken the lease, and the primary is in the same position as one that has never stopped.
-// It syncs a write before that is confirmed, so a power cut takes only unconfirmed ones. Those must be on no other
-// node, where they could outrank the writes that follow in the same epoch.
+// It syncs a write before that is confirmed, so a power cut takes only unconfirmed ones. It first fetches those that
+// another node has, as they could outrank the writes that follow in the same epoch.
 //
 // Thread rule: plain functions.
 #pragma once
@@ -30,7 +30,7 @@ namespace litefs {
 std::string pledge_of(const Roster& roster);
 
 // For Occasion::kOutage. The own witness has an epoch if the node is the primary now; else all need their databases.
-// kLead: the node goes on. kWait for kNodes: it would, if the other voters answered. Else it needs the lease.
+// kLead: the node fetches, and goes on. kWait for kNodes: it may, after other answers. Else it needs the lease.
 Decision decide_about_outage(const Evidence& evidence);
 
 // Whether the lease's last epoch was this node's, whose disk has `synced` as its last. `roster` is the lease's, if any.

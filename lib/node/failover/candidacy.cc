@@ -40,6 +40,13 @@ Result<Decision> Candidacy::run() {
   return decision;
 }
 
+Status Candidacy::take_back(const std::map<std::string, Positions>& fetches) {
+  parts_.access.run([this] { replica_.leave(); });
+  parts_.wait_applied(replica_);
+  for (const auto& [url, wanted] : fetches) TRY(fetch(url, wanted));
+  return {};
+}
+
 // Gathers until the decision is to lead. `epoch`: to be promised by the other nodes; 0: none.
 Result<Decision> Candidacy::deliberate(Epoch epoch) {
   std::vector<Witness> peers;

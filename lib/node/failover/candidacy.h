@@ -22,9 +22,9 @@ class Candidacy {
     Epoch epoch;
     uint64_t cluster_id = 0;  // 0: no primary has named one
     Roster roster;
-    std::string url;           // of this node
-    bool is_promoted = false;  // the others are to follow it at that URL; else they know where
-    bool is_forced = false;    // goes on with those that answer
+    std::string url;            // of this node
+    bool is_promoted = false;   // the others are to follow it at that URL; else they know where
+    bool is_forced = false;     // goes on with those that answer
     bool was_released = false;  // as LeaseEvidence has it
     // These are called on the loop's thread.
     std::function<std::vector<std::string>()> others;
@@ -40,6 +40,8 @@ class Candidacy {
   // Answers the decision to lead, when it is carried out. kCancelled: the lease is gone; kBusy: a higher epoch is
   // needed, which DATA/node has now; else it says why this node cannot be the primary.
   Result<Decision> run();
+  // Only fetches, for a node that goes on in its own epoch. Of the terms it needs `is_over`.
+  Status take_back(const std::map<std::string, Positions>& fetches);
 
  private:
   Result<Decision> deliberate(Epoch epoch);

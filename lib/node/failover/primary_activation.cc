@@ -50,11 +50,14 @@ Status PrimaryActivation::run() {
   return take_writes();
 }
 
-Status PrimaryActivation::resume() {
+Status PrimaryActivation::resume(const std::map<std::string, Positions>& fetches) {
   Roster roster;
   if (!term_->run([&] { roster = machine_.lease.roster(); })) return term_is_over();
   parts_.gate.forget_doubts();
   if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());
+  Candidacy::Terms terms;
+  terms.is_over = [this] { return term_->is_over(); };
+  TRY(Candidacy(parts_, machine_.replica, std::move(terms)).take_back(fetches));
   TRY(machine_.settings.before_writes());
   TRY(establish(roster));
   return take_writes();

@@ -35,8 +35,8 @@ class PrimaryActivation {
   // Does all steps. kCancelled: the term is over; kBusy: a higher epoch has begun; else the error says why this node
   // cannot be the primary. The caller steps down then.
   Status run();
-  // Leaves out the first step, for a node that goes on in its own epoch (store_outage.h).
-  Status resume();
+  // For a node that goes on in its own epoch (store_outage.h). Of the first step only `fetches` are left.
+  Status resume(const std::map<std::string, Positions>& fetches);
   // Does the last step alone, for a handoff that is taken back.
   Status take_writes();
 

@@ -30,7 +30,7 @@ RoleMachine::RoleMachine(const RoleParts& parts, Settings settings)
               .hand_off = [this](const std::string& name, const LeaseDone& done) { hand_off(name, done); }}),
       outage_(parts_, {settings_, state_, lease_, tracker_, standby_, jobs_},
               {.extended = [this] { take_deadline(); },
-               .resume = [this](const std::string& reason) { resume(reason); },
+               .resume = [this](const Decision& decision) { resume(decision); },
                .step_down = [this](const Error& why) { step_down_for_other(why); }}),
       return_(parts_, {state_, lease_, tracker_},
               {.others = [this] { return other_nodes(); },
@@ -408,24 +408,25 @@ void RoleMachine::set_role(NodeRole role) {
 }
 
 // Begins a term in this node's own last epoch, with a lease that has run out.
-void RoleMachine::resume(const std::string& reason) {
+void RoleMachine::resume(const Decision& decision) {
   const LeaseState last{lease_.self(), parts_.node.epoch(), {parts_.node.cluster(), lease_.roster().text()}};
   state_.begin_term(std::make_shared<PrimaryTerm>(parts_, last, is_promoted_));
   lease_.set_deadline_ms(parts_.env.clock.boottime_ms());
   state_.term()->set_until_ms(lease_.deadline_ms());
   standby_.begin_term(last.epoch);
-  reason_ = reason;
+  reason_ = decision.reason;
   parts_.followers.open();
-  catch_up();
+  catch_up(decision.fetches);
 }
 
-void RoleMachine::catch_up() {
+// `fetches`: of a resumption. An election finds its own.
+void RoleMachine::catch_up(const std::map<std::string, Positions>& fetches) {
   tracker_.lease_acquired();
   parts_.primary.catch_up();
   parts_.server.goodbye(wire::GoodbyeReason::kOther, "this node is becoming the primary", "");
   set_role(NodeRole::kCatchingUp);
-  jobs_.post([this, term = state_.term(), is_resumed = outage_.is_resumed()] {
-    const Status taken = is_resumed ? activation(term).resume() : activation(term).run();
+  jobs_.post([this, fetches, term = state_.term(), is_resumed = outage_.is_resumed()] {
+    const Status taken = is_resumed ? activation(term).resume(fetches) : activation(term).run();
     if (taken.ok()) return;
     term->run([&] {
       const bool is_outbid = taken.error().code() == ErrorCode::kBusy;

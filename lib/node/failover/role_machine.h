@@ -121,8 +121,8 @@ class RoleMachine final : private LeaseListener {
 
   // The transitions.
   void set_role(NodeRole role);
-  void resume(const std::string& reason);
-  void catch_up();
+  void resume(const Decision& decision);
+  void catch_up(const std::map<std::string, Positions>& fetches = {});
   void announce();
   void end_term(const Error& why);
   void step_down(const Error& why, int64_t pause_ms);

@@ -53,8 +53,8 @@ void StoreOutage::tick() {
   note_hold();
   // When the store is back, a late write of an earlier run can make a resumed primary wait a whole TTL for the lease.
   const bool lacks_lease = is_silent || (is_resumed_ && machine_.lease.is_pledged());
-  if (lacks_lease && state.keeper() && (is_resumed_ || state.role() == NodeRole::kPrimary)) {
-    ask_voters(*state.keeper());
+  if (lacks_lease && state.holds_lease() && (is_resumed_ || state.role() == NodeRole::kPrimary)) {
+    ask_voters();
   } else {
     inquiry_.reset();
   }
@@ -117,7 +117,14 @@ bool StoreOutage::awaits(const Inquiry& inquiry) const {
   return !inquiry.is_complete() && now_ms() - asked_ms_ < std::max(kStayMinMs, ttl_ms_ / 3) / 2;
 }
 
-void StoreOutage::ask_voters(const RosterKeeper& keeper) {
+// Those that a successor may find. A resumed term has no keeper while it fetches.
+std::vector<const Roster*> StoreOutage::rosters() const {
+  const RosterKeeper* const keeper = machine_.state.keeper();
+  if (keeper == nullptr) return {&machine_.lease.roster()};
+  return {&keeper->roster(), &keeper->next_roster()};
+}
+
+void StoreOutage::ask_voters() {
   if (inquiry_) {
     if (awaits(*inquiry_)) return;
     try_to_overstay(std::exchange(inquiry_, nullptr)->nodes(), asked_ms_);
@@ -125,7 +132,7 @@ void StoreOutage::ask_voters(const RosterKeeper& keeper) {
   if (now_ms() - asked_ms_ < kAskVotersEveryMs) return;
   asked_ms_ = now_ms();
   std::set<std::string> urls;
-  for (const Roster* roster : {&keeper.roster(), &keeper.next_roster()}) {
+  for (const Roster* roster : rosters()) {
     for (const Roster::Node& node : roster->nodes) {
       if (node.peer.node != parts_.node.node() && roster->is_voter(node.peer.node)) urls.insert(node.peer.url);
     }
@@ -136,16 +143,15 @@ void StoreOutage::ask_voters(const RosterKeeper& keeper) {
                                        question_of(parts_.node, wire::kKindWhoIsThere), [] {});
 }
 
-// A successor may find either of the keeper's rosters, so the rule has to allow it for both.
 void StoreOutage::try_to_overstay(const std::vector<Witness>& voters, int64_t asked_ms) {
   const PrimaryTerm& term = *machine_.state.term();
   Evidence evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, machine_.settings.url)};
   evidence.self.answer->epoch = term.epoch();
   evidence.has_standby = has_standby();
-  const bool stays = term.keeper()->roster().stays_ms != 0;
+  const bool stays = rosters().front()->stays_ms != 0;
   evidence.peers = stays ? keep_those_that_wait(voters, parts_.server.status()) : voters;
   int64_t stays_ms = INT64_MAX;
-  for (const Roster* roster : {&term.keeper()->roster(), &term.keeper()->next_roster()}) {
+  for (const Roster* roster : rosters()) {
     evidence.lease.roster = *roster;
     const Decision decision = decide(evidence);
     refusal_ = decision.verb == Decision::Verb::kLead ? "" : decision.reason;
@@ -213,7 +219,7 @@ void StoreOutage::try_to_resume(const std::vector<Witness>& nodes) {
   is_resumption_refused_ = decision.awaits(Decision::Source::kLease);
   if (!refusal_.empty()) return;
   is_resumed_ = true;
-  calls_.resume(decision.reason);
+  calls_.resume(decision);
   overstay(asked_ms_ + (stays_ms != 0 ? stays_ms : ttl_ms_), stays_ms != 0);
 }
 

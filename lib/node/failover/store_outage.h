@@ -42,8 +42,8 @@ class StoreOutage {
     RoleJobs& jobs;
   };
   struct Calls {
-    std::function<void()> extended;                         // the term has a later end, or a pledge
-    std::function<void(const std::string& reason)> resume;  // begins a term
+    std::function<void()> extended;               // the term has a later end, or a pledge
+    std::function<void(const Decision&)> resume;  // begins a term
     std::function<void(const Error& why)> step_down;
   };
 
@@ -85,7 +85,8 @@ class StoreOutage {
   bool has_standby() const;
   int64_t wanted_stay_ms() const;
   bool awaits(const Inquiry& inquiry) const;
-  void ask_voters(const RosterKeeper& keeper);
+  std::vector<const Roster*> rosters() const;
+  void ask_voters();
   void try_to_overstay(const std::vector<Witness>& voters, int64_t asked_ms);
   void overstay(int64_t until_ms, bool is_exclusive);
   bool was_holder() const;
