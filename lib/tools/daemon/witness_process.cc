@@ -25,8 +25,8 @@ constexpr int kGuardsEndMaxMs = 30'000;
 // The child's side. Its standard input is the channel.
 class WitnessWatch {
  public:
-  // Has the kernel tell when the main thread of `parent` ends, which it does only with the whole process. The channel
-  // closes later, after all memory is unmapped: that takes 0.1 s with 10,000 databases.
+  // Has the kernel tell when the main thread of `parent` ends. The channel closes later, after all memory is
+  // unmapped: that takes 0.1 s with 10,000 databases.
   void watch_main_thread(pid_t parent) {
     sigset_t signals;
     sigemptyset(&signals);
@@ -83,7 +83,9 @@ class WitnessWatch {
   bool has_parent_ended() const {
     signalfd_siginfo sent{};
     const bool is_sent = read(sockets_[kParent].fd, &sent, sizeof sent) == sizeof sent;
-    return is_sent && sent.ssi_code == SI_USER && sent.ssi_pid == static_cast<uint32_t>(parent_);
+    if (!is_sent || sent.ssi_code != SI_USER || sent.ssi_pid != static_cast<uint32_t>(parent_)) return false;
+    // A seccomp filter can kill a single thread, and the others would go on confirming writes.
+    return getppid() != parent_ || kill(parent_, SIGKILL) == 0;
   }
 
   std::vector<pollfd> sockets_{{STDIN_FILENO, POLLIN, 0}, {-1, POLLIN, 0}};
