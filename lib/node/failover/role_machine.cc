@@ -352,7 +352,7 @@ void RoleMachine::lease_acquired(const LeaseState& state, int64_t until_ms) {
   take_deadline();
   parts_.followers.open();
   if (captures) return announce();
-  catch_up();
+  catch_up({});
 }
 
 void RoleMachine::lease_renewed(int64_t until_ms) {

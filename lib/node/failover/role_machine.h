@@ -122,7 +122,7 @@ class RoleMachine final : private LeaseListener {
   // The transitions.
   void set_role(NodeRole role);
   void resume(const Decision& decision);
-  void catch_up(const std::map<std::string, Positions>& fetches = {});
+  void catch_up(const std::map<std::string, Positions>& fetches);
   void announce();
   void end_term(const Error& why);
   void step_down(const Error& why, int64_t pause_ms);
