@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <future>
 #include <utility>
 
 #include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
+#include "node/database_catalog.h"
 #include "node/failover/role_requests.h"
 #include "node/status/node_role.h"
 
@@ -47,6 +49,7 @@ void WriterWatch::run() {
   Runtime& runtime = node_.environment().runtime;
   busy_looks_needed_ = kBusyLooksFirst;
   for (Epoch led;;) {
+    if (node_.is_ready()) repeat_removals();
     if (node_.role() == NodeRole::kReplica && node_.is_ready() && !node_.is_stopping()) {
       if (led != Epoch()) {
         // A program that has written here is likely to again, and it may have no busy timeout.
@@ -113,6 +116,32 @@ void WriterWatch::look_for_new_databases(bool may_ask) {
     if (may_ask && !new_databases_.contains(name)) ask(name);
   }
   new_databases_ = std::move(found);
+}
+
+void WriterWatch::repeat_removals() {
+  for (const std::shared_ptr<Database>& database : node_.store().all()) {
+    if (!database->sharing().has_noted_removal() || database->name() == kArchiveName) continue;
+    if (const Status deleted = repeat_removal(*database); !deleted.ok()) {
+      node_.environment()
+          .log.warning("a database that was removed here without the lease stays; use 'litefs delete'")
+          .kv("database", database->name())
+          .error(deleted.error());
+    }
+  }
+}
+
+Status WriterWatch::repeat_removal(Database& database) {
+  const auto answer = std::make_shared<std::promise<Status>>();
+  node_.requests().promote_for_write([answer](const Status& outcome) { answer->set_value(outcome); });
+  const Status promoted = answer->get_future().get();
+  if (promoted.ok()) node_.promote_now(database.name());
+  const std::optional<Position> removed_at = database.sharing().take_noted_removal();
+  TRY(promoted);
+  if (!removed_at) return Error(ErrorCode::kNotFound, "its directory has gone too");
+  TRY(database.update_position());
+  if (!database.exists()) return {};
+  if (database.position() != *removed_at) return Error(ErrorCode::kBusy, "it has been written since");
+  return node_.catalog().delete_closed(database);
 }
 
 bool WriterWatch::has_commit_of(Epoch epoch) {

@@ -6,6 +6,9 @@
 // beginning, unless it can see that none of their programs is such a writer. Steady reads look the same, so each
 // request that leads to no commit makes the next one wait longer. It also asks once for each new database.
 //
+// A replica makes a removed file anew. So the node asks for that too, and then deletes the database, unless it has had
+// a commit meanwhile.
+//
 // Thread rule: by the thread that made the node.
 #pragma once
 
@@ -37,6 +40,8 @@ class WriterWatch {
   // The name of one that has had a transaction since the last call; empty: none has.
   std::string find_busy_database();
   void look_for_new_databases(bool may_ask);
+  void repeat_removals();
+  Status repeat_removal(Database& database);
   bool has_commit_of(Epoch epoch);
   void ask(const std::string& database);
 

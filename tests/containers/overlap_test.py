@@ -12,6 +12,7 @@ import time
 
 from container import QUICK_LEASE, ContainerCase, Writers
 from support.case import main_without_root
+from support.host import paused
 from support.node import CREATE, ROWS, insert, until
 
 BARE = ["env", "-u", "LD_PRELOAD"]
@@ -198,6 +199,50 @@ class Overlap(ContainerCase):
             self.assertFalse(old.file.exists())
             made = old.litefs("run", "--", "sqlite3", old.file, ".timeout 60000", CREATE, insert(1))
             self.assertEqual(made.returncode, 0, made.stderr)
+
+    def test_so_does_a_removal_by_a_program_without_the_library(self):
+        old, new = self.serving(), self.waiting()
+        for suffixes in [""], ["-shm", "-wal", ""]:
+            until(lambda: new.read("app.db", ROWS) == [(1,)])
+            for suffix in suffixes:
+                os.unlink(f"{new.file}{suffix}")
+            until(lambda: not old.file.exists() or new.logged("without the lease stays"))
+            self.assertFalse(old.file.exists() or new.file.exists())
+            made = old.litefs("run", "--", "sqlite3", old.file, ".timeout 60000", CREATE, insert(1))
+            self.assertEqual(made.returncode, 0, made.stderr)
+
+    def test_such_a_removal_deletes_one_of_many_databases_that_rest(self):
+        old, new = self.configured(), self.configured()
+        for container in old, new:
+            container.config["serve"] = {"dir": str(container.volume)}
+            container.configure(data={"dir": str(container.data)}).words[3:] = []
+            container.volume.mkdir(parents=True)
+        names = [f"tenant{number}.db" for number in range(80)]
+        for name in names:
+            with contextlib.closing(sqlite3.connect(old.volume / name)) as made:
+                made.execute(CREATE)
+        until(old.start(wait=False).is_ready)
+        self.succeeds(old, "backup", "sync")
+        until(new.start(wait=False).is_ready)
+        new.stop()  # its next start opens no database
+        until(new.start(wait=False).is_ready)
+        (new.volume / names[0]).unlink()
+        until(lambda: not (old.volume / names[0]).exists() or new.logged("without the lease stays"))
+        for container in old, new:
+            self.assertEqual({file.name for file in container.volume.glob("*.db")}, set(names[1:]))
+
+    def test_such_a_removal_gives_way_to_a_later_commit_of_the_other_container(self):
+        old = self.configured(lease=QUICK_LEASE | {"bucket": {"ttl": "10m"}}).run()
+        self.assertTrue(old.add(1))
+        self.succeeds(old, "backup", "sync")
+        new = self.waiting()
+        with paused(old.process.pid):
+            with contextlib.closing(sqlite3.connect(old.file, timeout=3600, isolation_level=None)) as writer:
+                writer.execute(insert(2))
+            new.file.unlink()
+            until(new.file.exists)
+        until(lambda: new.logged("without the lease stays"))
+        until(lambda: new.read("app.db", ROWS) == [(1,), (2,)])
 
     def test_a_restart_beside_a_writer_without_a_busy_timeout_fails_no_write(self):
         service, rows = self.container(), []

@@ -222,6 +222,7 @@ Result<bool> PlainSharing::has_published_commit() {
 
 Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
+  note_if_removed();
   TRY(take_published_commit());
   if (files_.pin && change == FileChange::kWritten) TRY(take_wal_from_overwritten(files_.pin->file_as_left()));
   sighting_.reset();
