@@ -524,9 +524,8 @@ void prepare_removal(int directory, const char* path) {
   constexpr char kIndex[] = "-shm";
   char index[256];
   const size_t size = path ? strlen(path) : 0;
-  const char* const end = size < sizeof kIndex ? "" : path + size - (sizeof kIndex - 1);
-  if (size + sizeof kIndex <= sizeof index && strcmp(end, kIndex) != 0 && strcmp(end, "-wal") != 0) {
-    if (size == 0) return;
+  if (size == 0) return;
+  if (size + sizeof kIndex <= sizeof index && !is_companion_name(path)) {
     memcpy(index, path, size);  // NOLINT(bugprone-not-null-terminated-result): the next line ends it
     memcpy(index + size, kIndex, sizeof kIndex);
     if (syscall(SYS_faccessat, directory, index, F_OK) != 0) return;

@@ -12,11 +12,6 @@ constexpr size_t kSuffixBytes = 4;
 // Enough for the companions of some dozen databases.
 constexpr size_t kListingBytes = 4096;
 
-bool has_suffix(const char* name, const char* suffix) {
-  const size_t size = strlen(name);
-  return size > kSuffixBytes && strcmp(name + size - kSuffixBytes, suffix) == 0;
-}
-
 // Of a -wal or a -shm. An index without a WAL may be any file that has such a name.
 // Not inlined, so that only the calls that get here need the stack for three paths.
 __attribute__((noinline)) bool has_empty_served_wal(int directory, const char* companion) {
@@ -45,8 +40,7 @@ bool all_names(const char* listing, long size, const Accepts& accepts) {
 bool remove_if_all_are_left(int directory) {
   alignas(dirent64) char listing[kListingBytes];
   const long size = syscall(SYS_getdents64, directory, listing, sizeof listing);
-  const auto is_companion = [](const char* name) { return has_suffix(name, "-wal") || has_suffix(name, "-shm"); };
-  if (size <= 0 || !all_names(listing, size, is_companion)) return false;
+  if (size <= 0 || !all_names(listing, size, is_companion_name)) return false;
   // A database's file may be among the names that did not fit.
   if (dirent64 more; syscall(SYS_getdents64, directory, &more, sizeof more) != 0) return false;
   const auto is_left = [directory](const char* name) { return has_empty_served_wal(directory, name); };

@@ -53,10 +53,16 @@ class PathText {
   bool is_too_long_ = false;
 };
 
+inline bool has_suffix(const char* text, const char* suffix) {
+  const size_t size = strlen(text);
+  return size >= strlen(suffix) && strcmp(text + size - strlen(suffix), suffix) == 0;
+}
+
+inline bool is_companion_name(const char* name) { return has_suffix(name, "-wal") || has_suffix(name, "-shm"); }
+
 inline bool cut_suffix(PathText& path, const char* suffix) {
-  const size_t size = strlen(suffix);
-  if (path.size() < size || strcmp(path.text() + path.size() - size, suffix) != 0) return false;
-  path.cut(path.size() - size);
+  if (!has_suffix(path.text(), suffix)) return false;
+  path.cut(path.size() - strlen(suffix));
   return true;
 }
 
