@@ -195,8 +195,6 @@ Status Mirror::place(Archive& archive, const std::string& path, const FileEntry&
     const auto make_room = [&]() -> Result<bool> {
       const std::optional<FileStamp> now = TRY(place.stamp());
       if (now && !now->is_directory() && ((is_right && now == found) || is_replaceable(path, *now))) return true;
-      if (now && parts_.tree.use_of(path) == FileTree::Use::kDatabase)
-        return Error(ErrorCode::kBusy, place.shown() + " has just become a database");
       TRY(clear(path, place));
       return false;
     };
@@ -303,6 +301,8 @@ Status Mirror::clear(const std::string& path, const Place& place) {
   strays_.notice(path);
   const std::optional<FileStamp> found = TRY(place.stamp());
   if (!found) return {};
+  if (parts_.tree.use_of(path) == FileTree::Use::kDatabase)
+    return Error(ErrorCode::kBusy, place.shown() + " has just become a database");
   let_owner_read(place, *found);
   const WritableDirectory writable(place.directory());
   if (found->is_directory()) {

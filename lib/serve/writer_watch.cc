@@ -49,7 +49,8 @@ void WriterWatch::run() {
   Runtime& runtime = node_.environment().runtime;
   busy_looks_needed_ = kBusyLooksFirst;
   for (Epoch led;;) {
-    if (node_.is_ready()) repeat_removals();
+    // Among peers, an operator may remove a replica's file to get a new copy.
+    if (node_.is_ready() && !node_.options().takes_peers) repeat_removals();
     if (node_.role() == NodeRole::kReplica && node_.is_ready() && !node_.is_stopping()) {
       if (led != Epoch()) {
         // A program that has written here is likely to again, and it may have no busy timeout.
@@ -119,9 +120,17 @@ void WriterWatch::look_for_new_databases(bool may_ask) {
 }
 
 void WriterWatch::repeat_removals() {
-  for (const std::shared_ptr<Database>& database : node_.store().all()) {
-    if (!database->sharing().has_noted_removal() || database->name() == kArchiveName) continue;
-    if (const Status deleted = repeat_removal(*database); !deleted.ok()) {
+  // A primary's notes are from its promotion, which has opened those databases.
+  auto removed = node_.is_primary() ? node_.store().open_ones() : node_.store().all();
+  std::erase_if(removed, [](const auto& database) {
+    return !database->sharing().has_noted_removal() || database->name() == kArchiveName;
+  });
+  if (removed.empty()) return;
+  const auto answer = std::make_shared<std::promise<Status>>();
+  node_.requests().promote_for_write([answer](const Status& outcome) { answer->set_value(outcome); });
+  const Status promoted = answer->get_future().get();
+  for (const std::shared_ptr<Database>& database : removed) {
+    if (const Status deleted = repeat_removal(*database, promoted); !deleted.ok()) {
       node_.environment()
           .log.warning("a database that was removed here without the lease stays; use 'litefs delete'")
           .kv("database", database->name())
@@ -130,18 +139,15 @@ void WriterWatch::repeat_removals() {
   }
 }
 
-Status WriterWatch::repeat_removal(Database& database) {
-  const auto answer = std::make_shared<std::promise<Status>>();
-  node_.requests().promote_for_write([answer](const Status& outcome) { answer->set_value(outcome); });
-  const Status promoted = answer->get_future().get();
-  if (promoted.ok()) node_.promote_now(database.name());
+Status WriterWatch::repeat_removal(Database& database, const Status& promoted) {
+  // This also finds a file that a program has put under the name.
+  const Result<std::string> position =
+      promoted.ok() ? node_.catalog().captured_position(database.name()) : promoted.error();
   const std::optional<Position> removed_at = database.sharing().take_noted_removal();
-  TRY(promoted);
-  if (!removed_at) return Error(ErrorCode::kNotFound, "its directory has gone too");
-  TRY(database.update_position());
-  if (!database.exists()) return {};
+  if (!removed_at || (position.ok() && !database.exists())) return {};
+  if (!position.ok()) return position.error();
   if (database.position() != *removed_at) return Error(ErrorCode::kBusy, "it has been written since");
-  return node_.catalog().delete_closed(database);
+  return front_end_.delete_database(database.name());
 }
 
 bool WriterWatch::has_commit_of(Epoch epoch) {

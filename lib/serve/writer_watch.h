@@ -41,7 +41,7 @@ class WriterWatch {
   std::string find_busy_database();
   void look_for_new_databases(bool may_ask);
   void repeat_removals();
-  Status repeat_removal(Database& database);
+  Status repeat_removal(Database& database, const Status& promoted);
   bool has_commit_of(Epoch epoch);
   void ask(const std::string& database);
 

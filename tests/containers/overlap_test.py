@@ -206,7 +206,7 @@ class Overlap(ContainerCase):
             until(lambda: new.read("app.db", ROWS) == [(1,)])
             for suffix in suffixes:
                 os.unlink(f"{new.file}{suffix}")
-            until(lambda: not old.file.exists() or new.logged("without the lease stays"))
+            until(lambda: not (old.file.exists() or new.file.exists()) or new.logged("without the lease stays"))
             self.assertFalse(old.file.exists() or new.file.exists())
             made = old.litefs("run", "--", "sqlite3", old.file, ".timeout 60000", CREATE, insert(1))
             self.assertEqual(made.returncode, 0, made.stderr)
@@ -227,22 +227,31 @@ class Overlap(ContainerCase):
         new.stop()  # its next start opens no database
         until(new.start(wait=False).is_ready)
         (new.volume / names[0]).unlink()
-        until(lambda: not (old.volume / names[0]).exists() or new.logged("without the lease stays"))
+        gone = [container.volume / names[0] for container in (old, new)]
+        until(lambda: not any(map(os.path.exists, gone)) or new.logged("without the lease stays"))
         for container in old, new:
             self.assertEqual({file.name for file in container.volume.glob("*.db")}, set(names[1:]))
 
     def test_such_a_removal_gives_way_to_a_later_commit_of_the_other_container(self):
-        old = self.configured(lease=QUICK_LEASE | {"bucket": {"ttl": "10m"}}).run()
-        self.assertTrue(old.add(1))
-        self.succeeds(old, "backup", "sync")
-        new = self.waiting()
+        old, new = self.serving(), self.waiting()
         with paused(old.process.pid):
             with contextlib.closing(sqlite3.connect(old.file, timeout=3600, isolation_level=None)) as writer:
                 writer.execute(insert(2))
             new.file.unlink()
             until(new.file.exists)
-        until(lambda: new.logged("without the lease stays"))
-        until(lambda: new.read("app.db", ROWS) == [(1,), (2,)])
+        until(lambda: new.logged("it has been written since"))
+        self.assertEqual(new.read("app.db", ROWS), [(1,), (2,)])
+
+    def test_such_a_removal_is_void_if_a_file_takes_the_name_again(self):
+        old, new = self.serving(), self.waiting()
+        with paused(old.process.pid):
+            new.file.rename(self.top / "moved.db")
+            until(new.file.exists)
+            (self.top / "moved.db").rename(new.file)
+        self.succeeds(new, "promote")
+        self.succeeds(old, "promote")
+        self.succeeds(old, "backup", "sync")
+        self.assertEqual(self.stored_rows(), [1])
 
     def test_a_restart_beside_a_writer_without_a_busy_timeout_fails_no_write(self):
         service, rows = self.container(), []

@@ -93,6 +93,7 @@ Status Applier::attach() {
 
 Status Applier::restore_removed_file() {
   if (!files_.writer || TRY(env_.files.exists(paths_.database()))) return {};
+  files_.noted_removal.note(state_.received(), files_.place);
   const ControlState state = state_.control();
   TRY(replica_.check_beginners());
   // This is tried again and again, and half a copy would keep the disk full.

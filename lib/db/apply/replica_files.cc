@@ -189,6 +189,7 @@ Status ReplicaFiles::put_plain_file_in_place() {
 }
 
 Status ReplicaFiles::take_next_locks(const std::string& path) {
+  files_.noted_removal.note_copy(TRY(env_.files.info(path)));
   next_locks_ = TRY(direct_lock_client(env_.files, paths_.database(), path));
   TRY(next_locks_->try_lock(LockFile::kShm, kWalWriteLock, 1, LockKind::kExclusive));
   return next_locks_->try_lock(LockFile::kDatabase, kSharedFirst, kSharedSize, LockKind::kShared);
@@ -213,6 +214,7 @@ Status ReplicaFiles::keep_stray_file() {
   TRY(end_set_aside(env_.files, paths_));
   const Result<FileInfo> there = env_.files.info(paths_.database());
   if (!there.ok() || !S_ISREG(there.value().mode) || there.value().size_bytes == 0) return {};
+  files_.noted_removal.forget();
   TRY(note_loss(env_, paths_.name()));
   TRY(make_rejected_directory(env_.files, env_.data_dir));
   const RejectedName name{env_.data_dir, paths_.name(), env_.clock.wall_ms()};

@@ -15,6 +15,7 @@
 
 #include "db/files/file_permissions.h"
 #include "db/files/file_place.h"
+#include "db/files/noted_removal.h"
 #include "db/files/wal_tail.h"
 #include "db/state/committed_state.h"
 #include "db/state/directories.h"
@@ -49,6 +50,7 @@ class OpenFiles {
   std::shared_ptr<WalPin> pin GUARDED_BY(capture_mutex);  // a checkpoint that is under way shares it
   FilePermissions permissions;
   FilePlace place GUARDED_BY(capture_mutex);
+  NotedRemoval noted_removal;
   // Is called before open() lets go of a `file` to which the database's name leads no more. May be null.
   std::function<void()> on_name_lost;
   // The running primary has found the name without a file, and has recorded nothing since.

@@ -10,18 +10,9 @@ FileSharing::FileSharing(DatabaseParts& parts) : parts_(parts), state_(parts.sta
 
 Result<bool> FileSharing::take_removal(std::optional<int64_t> seen_ns) { return parts_.removal.take_unlinked(seen_ns); }
 
-void FileSharing::note_if_removed() {
-  if (has_noted_removal_ || !state_.life.is_replica() || state_.current().size_pages == 0) return;
-  const Result<bool> is_there = env_.files.exists(paths_.database());
-  if (!is_there.ok() || is_there.value() || !files_.place.is_noted() || files_.place.is_lost()) return;
-  noted_removal_.emplace(state_.received(), files_.place);
-  has_noted_removal_ = true;
-}
-
 std::optional<Position> FileSharing::take_noted_removal() {
   CaptureLock lock(state_.mutex);
-  if (!has_noted_removal_.exchange(false) || noted_removal_->second.is_lost()) return std::nullopt;
-  return noted_removal_->first;
+  return files_.noted_removal.take(env_.files.info(paths_.database()));
 }
 
 Status FileSharing::start(Epoch epoch) {

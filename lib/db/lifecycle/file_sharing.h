@@ -11,8 +11,6 @@
 
 #include <atomic>
 #include <functional>
-#include <optional>
-#include <utility>
 
 #include "db/files/fence.h"
 
@@ -52,10 +50,8 @@ class FileSharing {
   enum class Use { kNoConnection, kIdle, kTransactions };
   // `watches`: false ends the watch, which slows transactions a little.
   virtual Use probe_use(bool /*watches*/) { return Use::kNoConnection; }
-  // Before a running replica makes its file anew: notes whether a program has removed it.
-  void note_if_removed() REQUIRES(capture_mutex);
-  bool has_noted_removal() const { return has_noted_removal_; }
-  // Forgets that note, and answers the position of that time. Nothing: the file has left with its directory.
+  // As in NotedRemoval.
+  bool has_noted_removal() const { return files_.noted_removal.exists(); }
   std::optional<Position> take_noted_removal();
   // Prepares an evicted database for its other role, without opening it. False: it has to be opened.
   virtual bool change_role_evicted(bool /*may_be_changed*/) REQUIRES(capture_mutex) { return false; }
@@ -99,9 +95,6 @@ class FileSharing {
  private:
   void become_evicted() REQUIRES(capture_mutex);
   void close_files() REQUIRES(capture_mutex);
-
-  std::optional<std::pair<Position, FilePlace>> noted_removal_ GUARDED_BY(capture_mutex);
-  std::atomic<bool> has_noted_removal_{false};
 };
 
 }  // namespace litefs

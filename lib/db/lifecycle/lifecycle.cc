@@ -32,10 +32,7 @@ Status Lifecycle::attach() {
   if (state_.life.is_evicted()) return {};  // whoever opens it wakes it first
   TRY(state_.usable());
   if (!state_.life.is_replica()) return state_.no_replica_error();
-  if (!parts_.snapshot.is_loading()) {
-    sharing_.note_if_removed();
-    TRY(parts_.applier.restore_removed_file());
-  }
+  if (!parts_.snapshot.is_loading()) TRY(parts_.applier.restore_removed_file());
   TRY(parts_.applier.attach());
   if (!parts_.snapshot.is_loading()) state_.life.on(Life::kServe);
   return {};
@@ -61,7 +58,6 @@ Status Lifecycle::become_primary(Epoch epoch, bool is_late) {
   }
   if (state_.life.is(Life::kReplica)) {
     TRY(state_.usable());
-    sharing_.note_if_removed();
     return Promotion(parts_).begin_capture(epoch);
   }
   state_.life.on(Life::kPromote);

@@ -178,7 +178,11 @@ Result<bool> PlainSharing::is_file_changed() {
   if (overwritten_) return true;  // only a start ends its locks, even if the file has got its time back
   if (files_.pin) return TRY(files_.pin->check_file()) != FileChange::kNone || !TRY(files_.pin->has_files());
   const Result<FileInfo> there = env_.files.info(paths_.database());
-  // A replica's housekeeper makes a removed file anew, and a primary's records the deletion.
+  if (files_.writer) files_.noted_removal.see_file(there.ok(), state_.received());
+  // A primary's housekeeper records the deletion. A replica's makes a removed file anew, from the writer's descriptor.
+  // But `rm` may have taken the index first, and the file while the node was opening it again.
+  if (!there.ok() && there.error().code() == ErrorCode::kNotFound)
+    return state_.life.is_replica() && !files_.writer && state_.current().size_pages != 0;
   if (!there.ok() || !S_ISREG(there.value().mode)) return false;
   if (files_.writer) return !there.value().is_same_file(TRY(files_.writer->database_file().info()));
   return state_.status.exists() || (there.value().size_bytes != 0 && !is_set_aside(env_.files, paths_));
@@ -222,7 +226,6 @@ Result<bool> PlainSharing::has_published_commit() {
 
 Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   settings.is_running = true;
-  note_if_removed();
   TRY(take_published_commit());
   if (files_.pin && change == FileChange::kWritten) TRY(take_wal_from_overwritten(files_.pin->file_as_left()));
   sighting_.reset();

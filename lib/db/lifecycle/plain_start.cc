@@ -28,6 +28,11 @@ Status PlainStart::run() {
   parts_.recorder.forget_prepared();
   parts_.wal.release_withheld();
   TRY(prepare());
+  if (TRY(env_.files.exists(paths_.database()))) {
+    files_.noted_removal.forget();
+  } else if (settings_.is_running && state_.control().applied_last && state_.current().size_pages != 0) {
+    files_.noted_removal.note(state_.received(), files_.place);
+  }
   // A crash may have come between the mark and the file's removal, or the configuration may name the databases now.
   if (state_.received() != Position() || !env_.plain->choice.finds_by_use) TRY(end_set_aside(env_.files, paths_));
   if (TRY(env_.files.exists(set_aside_path(paths_))))
