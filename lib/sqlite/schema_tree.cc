@@ -37,6 +37,11 @@ bool add_children(ByteView page, size_t header, std::vector<TreePage>& children)
 
 }  // namespace
 
+uint32_t schema_cookie(ByteView page1) {
+  constexpr size_t kCookieOffset = 40;
+  return load_be32(page1.data() + kCookieOffset);
+}
+
 Result<bool> is_same_schema(uint32_t page_size, Pgno size_pages, const ReadSchemaPage& one,
                             const ReadSchemaPage& other) {
   Bytes page(page_size), its(page_size);

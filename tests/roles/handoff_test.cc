@@ -1,5 +1,6 @@
 // The primary changes while applications keep their connections: by hand, with the static lease.
 #include <filesystem>
+#include <map>
 
 #include "roles/fixture.h"
 
@@ -263,6 +264,43 @@ TEST_CASE("connections of a diverged node go on where the schema is the same, ho
   for (const char* name : {"db", "other"}) nodes.check_same(name);
   CHECK(same.value(kCount) == "0");
   CHECK(other.try_sql("SELECT n FROM w").error != 0);
+}
+
+TEST_CASE("a connection whose schema change was lost does not take the cluster's next one for it") {
+  Door door = Door::kMount;
+  bool is_served = false;
+  SUBCASE("mount") {}
+  SUBCASE("linked") { door = Door::kLinked; }
+  SUBCASE("client") { door = Door::kClient; }
+  SUBCASE("serve") { is_served = true; }
+  Nodes nodes(2, door);
+  for (size_t node = 0; is_served && node < 2; ++node) nodes.cluster.node(node).use(Way::kServe);
+  nodes.start_all();
+  std::map<std::string, Session> sessions;
+  for (const std::string mode : {"wal", "delete"}) {
+    Session& session = sessions.emplace(mode, nodes.open(0, mode)).first->second;
+    session.sql("PRAGMA busy_timeout=10000; PRAGMA journal_mode=" + mode + "; CREATE TABLE t(v)");
+    nodes.check_same(mode);
+  }
+  nodes.stop(1);
+  for (auto& [name, session] : sessions) session.sql("CREATE TABLE mine(v)");
+  nodes.freeze(0);
+  nodes.start(1);
+  nodes.insist(1, {"promote", "--force"});
+  nodes.thaw(0);
+  for (auto& [name, session] : sessions) {
+    nodes.check_same(name);
+    // It gets the schema cookie and the root page of `mine`.
+    nodes.write("CREATE TABLE IF NOT EXISTS theirs(v)", name);
+    nodes.check_same(name);
+  }
+  promote(nodes, 0);
+  for (auto& [name, session] : sessions) {
+    nodes.write(kInsert, name);
+    CHECK(session.try_sql("INSERT INTO mine VALUES(1)").error != 0);
+    CHECK(nodes.open(0, name).value("SELECT count(*) FROM theirs") == "0");
+    nodes.check_same(name);
+  }
 }
 
 TEST_SUITE_END();

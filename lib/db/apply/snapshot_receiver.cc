@@ -168,23 +168,25 @@ Status SnapshotReceiver::publish_when_complete() {
   return {};
 }
 
-// Whether a connection that has read this node's schema could take the copy's for the same one: SQLite compares only a
-// number that two histories may both have come to (offset 40). Then the copy is another file, and such connections get
-// an error.
+// Whether a connection that has read this node's schema could take another one for it: SQLite compares only the cookie,
+// which two histories may both come to. A lower one does so later, perhaps while the connection is idle. Then the copy
+// is another file, and such connections get an error.
 Result<bool> SnapshotReceiver::schema_misleads() {
-  constexpr size_t kCookieOffset = 40;
-  if (preserve_reason_.empty()) return false;  // the copy's history has this node's
   TRY(replica_.attach_writer());
   Bytes ours(load_->page_size()), theirs(load_->page_size());
   TRY(files_.writer->read_page(1, ours));
   TRY(load_->read_page(1, theirs));
-  if (load_be32(ours.data() + kCookieOffset) != load_be32(theirs.data() + kCookieOffset)) return false;
+  if (schema_cookie(theirs) > schema_cookie(ours)) return false;
   WalWriter& writer = *files_.writer;
   SnapshotLoad& copy = *load_;
   const auto here = [&](Pgno pgno, MutableByteView page) { return writer.read_page(pgno, page); };
   const auto there = [&](Pgno pgno, MutableByteView page) { return copy.read_page(pgno, page); };
-  if (TRY(is_same_schema(copy.page_size(), std::min(writer.size_pages(), copy.size_pages()), here, there)))
-    return false;
+  if (schema_cookie(theirs) == schema_cookie(ours)) {
+    // Within one history the schema's pages may differ, because auto_vacuum moves them.
+    if (preserve_reason_.empty()) return false;
+    const Pgno size_pages = std::min(writer.size_pages(), copy.size_pages());
+    if (TRY(is_same_schema(copy.page_size(), size_pages, here, there))) return false;
+  }
   env_.log.warning("the primary's database has another schema: connections must be opened again")
       .kv("database", paths_.name());
   return true;
