@@ -303,4 +303,29 @@ TEST_CASE("a connection whose schema change was lost does not take the cluster's
   }
 }
 
+TEST_CASE("a connection in a rollback mode whose commit was lost does not keep its cached pages") {
+  for (const Door door : kDoors) {
+    CAPTURE(door);
+    Nodes nodes(2, door);
+    nodes.start_all();
+    Session session = nodes.open(0);
+    session.sql("PRAGMA busy_timeout=10000; PRAGMA journal_mode=DELETE; CREATE TABLE t(v)");
+    nodes.check_same();
+    nodes.stop(1);
+    session.sql("INSERT INTO t VALUES('mine' || hex(zeroblob(3000)))");
+    nodes.freeze(0);
+    nodes.start(1);
+    nodes.insist(1, {"promote", "--force"});
+    nodes.thaw(0);
+    nodes.check_same();
+    // The TXID and the file's size are those of the lost commit.
+    nodes.write("REPLACE INTO t(rowid, v) VALUES(1, 'next' || hex(zeroblob(3000)))");
+    nodes.check_same();
+    promote(nodes, 0);
+    // Its close removes the WAL, which would make the connection drop its pages.
+    nodes.write("REPLACE INTO t(rowid, v) VALUES(2, 'last')");
+    CHECK(session.value("SELECT group_concat(substr(v, 1, 4)) FROM t") == "next,last");
+  }
+}
+
 TEST_SUITE_END();

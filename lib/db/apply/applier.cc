@@ -303,8 +303,15 @@ Status Applier::apply_record(RecordReader& reader, Change& change, bool streamed
 }
 
 Status Applier::add_page(Pgno pgno, MutableByteView page, Pgno size_after) {
-  if (pgno == 1)
-    set_local_bytes(page, true, static_cast<uint32_t>(state_.current().position.txid.value) + 1, size_after);
+  if (pgno == 1) {
+    // The change counter follows the TXID, but never goes back: a connection in a rollback mode keeps its cached pages
+    // if it finds their counter again.
+    constexpr size_t kCounterOffset = 24;
+    previous_.resize(page.size());
+    TRY(files_.writer->read_page(1, previous_));
+    const auto txid = static_cast<uint32_t>(state_.current().position.txid.value);
+    set_local_bytes(page, true, std::max(txid, load_be32(previous_.data() + kCounterOffset)) + 1, size_after);
+  }
   return files_.writer->add_page(pgno, page);
 }
 
