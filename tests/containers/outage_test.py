@@ -536,9 +536,13 @@ class Standby(OutageCase, ProxyCase):
         nodes = [self.connected(self.node().use("mount")) for _ in range(2)]
         for node in nodes:
             node.configure(lease={**LEASE, "bucket": {**LEASE["bucket"], "ttl": "12s"}, "advertise-url": node.url},
-                           durability={"level": "standby-or-backup"}, **{"replica-writes": "forward"}).start()
-        nodes[0].write("app.db", WAL, CREATE)
-        until(lambda: "all-voters" in (nodes[0].data / "roster").read_text())
+                           durability={"level": "standby-or-backup"}, **{"replica-writes": "forward"})
+            node.start(wait=False)  # so the second node joins in the first moment of the term
+            until((self.store / "app/lease").exists)
+        primary_of(nodes[:1]).write("app.db", WAL, CREATE)
+        roster = nodes[0].data / "roster"
+        until(lambda: roster.exists() and "all-voters" in roster.read_text())
+        self.assertIn("stays", roster.read_text())
         nodes[1].until_rows([])
         self.cut_off(*nodes)
         nodes[0].until_logged(GOES_ON)

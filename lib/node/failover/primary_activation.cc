@@ -72,7 +72,8 @@ Status PrimaryActivation::establish(const Roster& roster) {
   term_->run([&] {
     const bool has_stand_ins = roster.has_quorum_commits && roster.voters != machine_.lease.roster().voters;
     term_->keep_roster(machine_.lease, roster, has_stand_ins && !machine_.election.is_forced(),
-                       std::bind_front(&StoreOutage::allows_note, &machine_.outage));
+                       std::bind_front(&StoreOutage::allows_note, &machine_.outage),
+                       std::bind_front(&StoreOutage::wanted_stay_ms, &machine_.outage));
     if (!needs_majority) return;
     calls_.waits("this node waits until a majority of the voters has caught up with it");
     term_->serve_replicas();

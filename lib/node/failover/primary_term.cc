@@ -20,7 +20,7 @@ bool PrimaryTerm::run(const std::function<void()>& job) const {
 }
 
 void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has_stand_ins,
-                              std::function<bool(const Roster&)> allows_note) {
+                              std::function<bool(const Roster&)> allows_note, std::function<int64_t()> stays_ms) {
   CHECK(!is_over_ && !keeper_);
   const auto stored = [&client, &access = parts_.access](const LeaseNote& note) {
     client.take_note(note);
@@ -35,7 +35,7 @@ void PrimaryTerm::keep_roster(LeaseClient& client, const Roster& found, bool has
       RosterKeeper::Parts{client.backend(), parts_.followers, parts_.threads.loop, client.self(), parts_.node.cluster(),
                           [this] { return parts_.positions(); }, [this] { return parts_.gate.wants_quorum(); }, stored,
                           [this] { return parts_.node.epochs().stamp; }, parts_.options.lease, is_backed_up,
-                          parts_.options.durability.has_standby_level(), std::move(allows_note)},
+                          parts_.options.durability.has_standby_level(), std::move(allows_note), std::move(stays_ms)},
       found, epoch(), has_stand_ins);
   looked_ms_ = parts_.threads.loop.now_ms();
   keeper_->look();

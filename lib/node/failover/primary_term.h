@@ -46,7 +46,7 @@ class PrimaryTerm {
 
   // Begins to keep the roster in the note of an elected lease. `found`: what the predecessor has left.
   void keep_roster(LeaseClient& client, const Roster& found, bool has_stand_ins,
-                   std::function<bool(const Roster&)> allows_note);
+                   std::function<bool(const Roster&)> allows_note, std::function<int64_t()> stays_ms);
   // Null before keep_roster(), and after end().
   RosterKeeper* keeper() const { return keeper_.get(); }
   // Whether a majority that this node needs has been away for `patience_ms`. Several times a second, while there is a

@@ -48,7 +48,7 @@ void RosterKeeper::look() {
   next.has_quorum_commits = is_inherited || parts_.wants_quorum();
   // A primary that stops keeps its pledge.
   next.voters = next_voters(is_closed_ && roster_.stays_ms != 0 ? roster_.voters : wanted_voters(followers));
-  if (next.voters.size() > 1) next.stays_ms = stays_ms_;
+  if (next.voters.size() > 1) next.stays_ms = parts_.stays_ms();
   if (parts_.is_backed_up(inherited_)) inherited_.clear();
   next.has_all_voter_commits = next.voters.size() > 1 && (parts_.wants_all_voter_commits || !inherited_.empty());
   next.nodes = next_nodes(next, followers);

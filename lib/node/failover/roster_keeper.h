@@ -38,6 +38,7 @@ class RosterKeeper {
     std::function<bool(const Positions&)> is_backed_up;
     bool wants_all_voter_commits;
     std::function<bool(const Roster&)> allows_note;  // as StoreOutage has it. If not, it is asked at the next look
+    std::function<int64_t()> stays_ms;               // for Roster::stays_ms, while there are several voters
   };
 
   // `found`: what the predecessor has left. If it has stand-ins (node/authority/lineage.h), the note names them only
@@ -53,8 +54,6 @@ class RosterKeeper {
   const Roster& roster() const { return roster_; }
   // What the note has instead, if the store under way has succeeded.
   const Roster& next_roster() const { return storing_ ? *storing_ : roster_; }
-  // For Roster::stays_ms, while there are several voters.
-  void set_stays_ms(int64_t stays_ms) { stays_ms_ = stays_ms; }
   // Notes whom an operator has chosen as the primary (node/authority/home.h), if there is a home region.
   void set_choice(Roster::Home::Choice choice);
   void set_holds_application(bool holds) { holds_application_ = holds; }
@@ -96,7 +95,6 @@ class RosterKeeper {
   Positions inherited_;  // all that voters may have confirmed, if they do so no longer
   Positions marked_;     // at marked_ms_
   int64_t marked_ms_ = 0;
-  int64_t stays_ms_ = 0;
   Roster::Home home_;  // as of home_ms_, and without the candidates
   int64_t home_ms_ = began_ms_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();  // callbacks watch it

@@ -50,7 +50,6 @@ void StoreOutage::tick() {
   const bool is_silent = is_store_silent();
   if (!is_silent) refusal_.clear();
   if (!is_silent) is_resumption_refused_ = false;
-  if (state.keeper()) state.keeper()->set_stays_ms(wanted_stay_ms());
   note_pledge(is_silent);
   note_hold();
   // When the store is back, a late write of an earlier run can make a resumed primary wait a whole TTL for the lease.
@@ -144,7 +143,7 @@ bool StoreOutage::has_standby() const { return runs_on_primary_alone(parts_.opti
 
 int64_t StoreOutage::wanted_stay_ms() const {
   const bool is_wanted = has_standby() || parts_.options.durability.has_standby_level();
-  if (!is_wanted || parts_.options.lease.bucket.stops_at_outage) return 0;
+  if (!is_in_bucket_ || !is_wanted || parts_.options.lease.bucket.stops_at_outage) return 0;
   return std::max(kStayMinMs, ttl_ms_ / 3);
 }
 

@@ -64,6 +64,8 @@ class StoreOutage {
   Status hands_off();
   // Whether the pledge lets the primary store `next` now. If the store answers, a pledge in the way is withdrawn.
   bool allows_note(const Roster& next);
+  // What the roster is to have as Roster::stays_ms. 0: the primary does not stay.
+  int64_t wanted_stay_ms() const;
   // The primary of `epoch` asks this node in order to resume. `done` is called when that is on the disk.
   void note_resumable(Epoch epoch, const LeaseDone& done);
   // As LeaseEvidence has it.
@@ -91,7 +93,6 @@ class StoreOutage {
   int64_t now_ms() const { return parts_.env.clock.boottime_ms(); }
   bool is_store_silent() const;
   bool has_standby() const;
-  int64_t wanted_stay_ms() const;
   bool awaits(const Inquiry& inquiry) const;
   std::vector<const Roster*> rosters() const;
   void ask_voters();
