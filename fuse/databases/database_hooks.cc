@@ -243,7 +243,7 @@ void DatabaseHooks::begins_capture(const std::shared_ptr<Database>& database) {
   if (!mount) return;
   const uint64_t opens = database->wal_index().opens();
   mount->client().ask_index_in_use(database->name(), [database, opens](const Result<bool>& used) {
-    if (used.ok() && !used.value()) database->wal_index().closed(opens);
+    if (used.ok() && !used.value()) database->wal_index().note_closed(opens);
   });
 }
 

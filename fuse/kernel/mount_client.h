@@ -58,6 +58,7 @@ class MountClient {
 
   // Asks, without waiting for it, whether any process has the wal-index of database `name` open: whether its DMS byte
   // is locked (sqlite/locks.h). `done` is called once, on this client's thread or at once, and does not wait.
+  // It must use no descriptor of another thread.
   void ask_index_in_use(const std::string& name, std::function<void(const Result<bool>&)> done);
 
   // Everybody is kept out of a database as long as this is there, and then until the kernel has taken in the answer to

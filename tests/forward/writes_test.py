@@ -142,6 +142,12 @@ class Turns(ForwardCase):
             time.sleep(1.2)  # the primary's task for the database ends
         self.assertRegex(primary.log.read_text(), "hold the write lock.*app.db.*proxy.always-forward")
 
+    def test_a_mount_can_read_its_wal_index_after_each_promotion(self):
+        nodes = self.nodes("mount", "mount")
+        for node in nodes * 50:  # a handoff ends as a turn does, and needs no pause
+            make_primary(node)
+        self.assertEqual([node.logged("cannot check the WAL's checksums") for node in nodes], [0, 0])
+
     def test_a_frozen_replica_loses_its_turn(self):
         primary, replica = nodes = self.nodes("serve", "serve")
         stalled = self.writer(replica)

@@ -86,8 +86,8 @@ Status WalIndexUse::begins(uint64_t size_bytes) {
 }
 
 // A capture has the mutex for a whole transaction, and others may wait for who tells of this.
-void WalIndexUse::closed(uint64_t opens) {
-  closed_at_opens_ = opens;
+void WalIndexUse::closed() {
+  note_closed(opens_);
   if (!state_.mutex.try_lock()) return;
   apply_close();
   state_.mutex.unlock();

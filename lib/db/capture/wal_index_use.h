@@ -20,11 +20,12 @@ class WalIndexUse {
   Status used();
   // Nobody has -shm open any more. Never waits: where a capture is going on, this has its effect at the next poll
   // (apply_close()).
-  void closed() { closed(opens_); }
-  // As closed(). Ignored if -shm was opened again since opens() answered `opens`.
-  void closed(uint64_t opens) NO_THREAD_SAFETY_ANALYSIS;
+  void closed() NO_THREAD_SAFETY_ANALYSIS;
+  // As closed(), but always leaves the effect to the next poll, so a thread with its own descriptor table may call it.
+  // Ignored if -shm was opened again since opens() answered `opens`.
+  void note_closed(uint64_t opens) { closed_at_opens_ = opens; }
   void apply_close() REQUIRES(capture_mutex);
-  // As closed(opens), but waits for a capture. For a caller that has found no process with a lock on the index.
+  // As note_closed(), but at once: it waits for a capture. For a caller that has found no lock on the index.
   void unused(uint64_t opens);
   // What used() is for a front end that sees the requests. An application has opened -shm: what it holds is no index
   // yet, but may look like one, left by killed processes. The application is about to truncate it, as SQLite does where
