@@ -181,6 +181,13 @@ int live_replica_owner(const std::string& directory) {
 
 namespace {
 
+bool is_number(const std::string& text) { return text.find_first_not_of("0123456789") == std::string::npos; }
+
+bool is_being_replaced(FileSystem& files, const std::string& directory) {
+  const std::string control = DatabasePaths(directory, "app.db").control();
+  return Control::open_closed(files, control).value()->state().planned_kind == PlannedKind::kRename;
+}
+
 void live_under_kills(std::mt19937_64& random, int& killed, int& busy) {
   TempDir dir;
   {
@@ -219,12 +226,17 @@ void live_under_kills(std::mt19937_64& random, int& killed, int& busy) {
       }
     }
     std::string n = reader->run("SELECT n FROM n");
-    for (int i = 0; i < 3 && n.find_first_not_of("0123456789") != std::string::npos; ++i) {  // the file was replaced
+    if (!is_number(n)) {  // the file was replaced
+      // Half a replacement refuses all readers until the next owner has finished it (db/files/outgoing_file.h).
+      if (is_being_replaced(*files, dir.path())) {
+        TestNode next(dir.path());
+        take_over(next, *reader);
+      }
       reader = std::make_unique<ClientProcess>(path, nobody());
       n = reader->run("SELECT n FROM n");
     }
     INFO("n is ", n);
-    REQUIRE(n.find_first_not_of("0123456789") == std::string::npos);
+    REQUIRE(is_number(n));
     CHECK(std::stoll(n) >= last);
     last = std::stoll(n);
     CHECK(reader->run("PRAGMA integrity_check") == "ok");
