@@ -253,12 +253,15 @@ class WalIndex(UsersCase):
 
     def test_readers_that_follow_each_other_do_not_stop_checkpoints(self):
         primary, replica = self.nodes("mount", "mount")
-        primary.sql("app.db", WAL, CREATE, "CREATE TABLE large(x)", "INSERT INTO large VALUES(0)")
+        primary.sql("app.db", WAL, CREATE, "CREATE TABLE large(x)", "INSERT INTO large VALUES(0)",
+                    "CREATE TABLE kept(x)")
         replica.reach(primary, "app.db")
         reader, path = self.user(READER), replica.mount / "app.db"
         reader(query, path, "BEGIN", ROWS, name=0)
         for row in range(1, 60):
-            primary.sql("app.db", insert(row), f"UPDATE large SET x = printf('%.*c', 5000000, '{row % 10}')")
+            # A checkpoint skips the pages that a later round has written again, so `kept` adds some behind them.
+            primary.sql("app.db", insert(row), f"UPDATE large SET x = printf('%.*c', 5000000, '{row % 10}')",
+                        "INSERT INTO kept VALUES(zeroblob(10000))")
             replica.reach(primary, "app.db")
             self.assertEqual(len(reader(query, path, "BEGIN", ROWS, name=row)), row)
             self.assertEqual(reader(query, path, "SELECT count(*), (SELECT substr(x, -1) FROM large) FROM t",
