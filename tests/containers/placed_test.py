@@ -167,16 +167,33 @@ class LastingDisk(PlacedCase):
             self.assert_starts_with(container, rows)
         self.assert_advice_gives(container, REPLACES, [1, 2, 3])
 
-    def test_the_last_commits_before_a_kill_are_no_conflict(self):
-        container = self.configured().run()
-        self.assertTrue(container.add(1))
-        self.succeeds(container, "backup", "sync")
+    def kill_after_upload(self, container):
+        until(lambda: container.litefs("backup", "sync").returncode == 0)  # a stall costs the short lease
         container.signal_all(signal.SIGKILL)
         container.end()
+
+    def assert_last_commit_gives_way(self, container):
         sqlite(container.file, insert(-1))
         self.commit_and_stop(self.configured(), 2)
         self.assert_starts_with(container, [1, 2])
+        self.assertFalse(container.logged("is put aside"))
+
+    def test_the_last_commits_before_a_kill_are_no_conflict(self):
+        container = self.configured()
+        container.volume.mkdir(exist_ok=True)
+        sqlite(container.file, CREATE, insert(1))  # the node leaves no commit in the WAL
+        self.kill_after_upload(container.run())
+        self.assert_last_commit_gives_way(container)
         self.assertFalse((container.data / "changed-files").exists())
+
+    def test_the_last_commits_before_a_kill_are_no_conflict_if_their_close_removes_the_wal(self):
+        container = self.configured().run()
+        until(lambda: container.litefs("backup", "sync").returncode == 0)  # the database is in WAL mode then
+        with contextlib.closing(sqlite3.connect(f"file:{container.file}?mode=ro", uri=True, timeout=3600)) as reader:
+            reader.executescript("BEGIN; SELECT * FROM t")  # no checkpoint can pass it
+            self.assertTrue(container.add(1))
+            self.kill_after_upload(container)
+        self.assert_last_commit_gives_way(container)
 
     def with_first_state_in_new_directory(self, removed):
         """The data directory lasts."""
