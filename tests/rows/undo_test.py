@@ -207,7 +207,7 @@ class Undo(PastCase):
         wrong = self.dump()
         self.assertIn("orders: would put back 4 deleted rows\nno conflicts", self.ask("undo", mistake))
         self.assertEqual(self.txid(), last)
-        undone = self.ask("undo", "-data", self.primary.data, mistake, "-apply")
+        undone = self.ask("undo", "-data", self.primary.data.name, mistake, "-apply")
         back = re.search("take it back: litefs (.*)", undone)[1]
         self.assertIn(f"undo -data {self.primary.data} app.db ", back)
         self.assertEqual(self.select("SELECT id, paid FROM orders"), [(n, 0) for n in range(1, 6)])

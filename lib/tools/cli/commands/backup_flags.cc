@@ -1,5 +1,6 @@
 #include "tools/cli/commands/backup_flags.h"
 
+#include "base/text.h"
 #include "base/time_text.h"
 #include "config/backup_keys.h"
 #include "config/values.h"
@@ -44,6 +45,16 @@ Result<BackupOptions> configured_store(CliCall& call) {
 }  // namespace
 
 bool names_a_node(const CliCall& call) { return call.has("url") || call.has("data"); }
+
+std::string repeated_flags(const CliCall& call, const std::vector<std::string>& flags) {
+  std::string line;
+  for (const std::string& flag : flags) {
+    if (!call.has(flag)) continue;
+    const bool is_path = flag == "config" || flag == "data" || flag == "ca" || flag == "key-file";
+    line += " -" + flag + " " + shell_word(is_path ? absolute_path(call.value(flag)) : call.value(flag));
+  }
+  return line;
+}
 
 Result<LoadedConfig> config_of_call(const CliCall& call) {
   return load_config({.path = call.value("config"),

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/time_parse.h"
 #include "tools/cli/cli_call.h"
@@ -13,6 +14,8 @@
 namespace litefs {
 
 bool names_a_node(const CliCall& call);
+// Those of the flags that are given, as a command line that works in any directory.
+std::string repeated_flags(const CliCall& call, const std::vector<std::string>& flags);
 Result<LoadedConfig> config_of_call(const CliCall& call);
 // The archive's path of the configuration's serve.dir, if that lies below a files.dir. Else empty.
 // Nothing: there is no configuration, or it may be another node's.

@@ -27,17 +27,6 @@ Status refuse_flags(CliCall& call, const FlagNames& flags, const std::string& wh
   return given == flags.end() ? Status() : call.wrong("-" + *given + " " + why);
 }
 
-// Those of the flags that are given, as a command line that works in any directory.
-std::string repeated_flags(const CliCall& call, const FlagNames& flags) {
-  std::string line;
-  for (const std::string& flag : flags) {
-    if (!call.has(flag)) continue;
-    const bool is_path = flag == "config" || flag == "data" || flag == "ca" || flag == "key-file";
-    line += " -" + flag + " " + shell_word(is_path ? absolute_path(call.value(flag)) : call.value(flag));
-  }
-  return line;
-}
-
 // What Litestream's commands name by their one word.
 struct NamedBackup {
   BackupOptions backup;

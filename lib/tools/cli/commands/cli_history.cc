@@ -158,9 +158,7 @@ Result<int> undo_command(CliCall& call) {
     return {};
   }));
   if (call.has("sql")) return 0;
-  for (const std::string flag : {"config", "data", "url"}) {
-    if (call.has(flag)) report.node_flag = " -" + flag + " " + shell_word(call.value(flag));
-  }
+  report.node_flag = repeated_flags(call, {"config", "data", "url", "ca"});
   call.out() << (call.has("json") ? report.json() : report.text());
   return report.outcome.is_refused ? kExitFailure : report.outcome.conflict_count != 0 ? kExitSkippedConflicts : 0;
 }
