@@ -58,7 +58,9 @@ class Deliberation {
     }
     // With an elected lease every node starts as a replica.
     if (elects_ && (is(Occasion::kRestore) || is(Occasion::kStart))) return answer(Verb::kFollow, plan_.reason);
-    plan_.fetches = rank(e_.lease.roster).fetches;
+    Ranking ranking = rank(e_.lease.roster);
+    plan_.fetches = std::move(ranking.fetches);
+    plan_.given_up = std::move(ranking.given_up);
     return plan_;
   }
 

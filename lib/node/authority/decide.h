@@ -40,8 +40,9 @@ struct Decision {
   NodeId stands_for{};     // the node from whose id it derives its own
   std::string promoted{};  // the static primary by a promotion that still holds: kSelf or a URL
   std::map<std::string, Positions> fetches{};
-  Roster roster{};       // to go on with
-  int64_t waits_ms = 0;  // for the end of the former primary's application
+  std::multimap<std::string, std::string> given_up{};  // as in Ranking
+  Roster roster{};                                     // to go on with
+  int64_t waits_ms = 0;                                // for the end of the former primary's application
 
   bool awaits(Source source) const { return verb == Verb::kWait && awaited == source; }
   // For a caller that cannot go on. kUnavailable: it waits. kInvalid: it refuses. kBusy: another node leads.

@@ -111,6 +111,9 @@ Ranking rank_copies(const Roster& roster, const std::vector<const Witness*>& wit
       if (copy.real != best.real && copy.position != best.position && copy.rank > best.rank) beyond.insert(copy.at);
       if ((copy.is_lost() && !is_covered(roster, copy, best)) || (wants_sound_copy && copy.position != copy.real))
         unsure.insert(copy.at);
+      const bool has_strays = copy.position != copy.real && !copy.lost_at && copy.position != kUnknownPosition;
+      if (has_strays && copy.at != best.at && copy.at != witnesses.front())
+        ranking.given_up.emplace(copy.at->url, name);
       const bool is_rival = best.is_file() && copy.is_file() && copy.position.checksum != best.position.checksum;
       if (is_rival && best.at != chosen)
         ranking.rival_files = "'" + name + "' differs on " + best.at->url + " and " + copy.at->url;

@@ -22,6 +22,8 @@ using Positions = std::map<std::string, Position>;
 struct Ranking {
   // What this node has to fetch, by the URL of the node that has it.
   std::map<std::string, Positions> fetches{};
+  // The URL and the database of each other node's copy whose stray writes are given up.
+  std::multimap<std::string, std::string> given_up{};
   // The nodes that will have nothing beyond this one when it has fetched, and that can vouch for what they have
   // acknowledged. One that cannot vouch counts where no other voter is left to ask.
   std::set<NodeId> counted{};

@@ -22,21 +22,6 @@ constexpr int64_t kRoundPauseMs = 100;
 
 Error lease_is_gone() { return Error(ErrorCode::kCancelled, "the lease is gone"); }
 
-// A survey names a database with stray writes twice: at its last real position, and then as it is.
-void warn_of_stray_writes(const Log& log, const Witness& peer, const Decision& decision) {
-  const auto fetched = decision.fetches.find(peer.url);
-  for (size_t i = 1; i < peer.databases.size(); ++i) {
-    const wire::DatabaseHeld& held = peer.databases[i];
-    const wire::DatabaseHeld& real = peer.databases[i - 1];
-    if (held.name != real.name || held.position == kUnknownPosition || real.position == kUnknownPosition) continue;
-    if (fetched != decision.fetches.end() && fetched->second.contains(held.name)) continue;
-    log.warning("a replica's file was changed outside of litefs, and the cluster goes on without that change")
-        .kv("database", held.name)
-        .kv("replica", peer.url)
-        .kv("to_mend", "if it was meant, repeat it on the primary. 'litefs kept list' on that replica shows it");
-  }
-}
-
 }  // namespace
 
 Result<Decision> Candidacy::run() {
@@ -49,6 +34,13 @@ Result<Decision> Candidacy::run() {
     return Error(ErrorCode::kBusy, "this node has promised a higher epoch");
   }
   Decision decision = TRY(deliberate(terms_.epoch));
+  for (const auto& [url, name] : decision.given_up) {
+    parts_.env.log
+        .warning("a replica's file was changed outside of litefs, and the cluster goes on without that change")
+        .kv("database", name)
+        .kv("replica", url)
+        .kv("to_mend", "if it was meant, repeat it on the primary. 'litefs kept list' on that replica shows it");
+  }
   if (parts_.options.lease.has_coordinator() && terms_.roster.has_quorum_commits) TRY(confirm_lease());
   TRY(act(decision));
   return decision;
@@ -70,11 +62,7 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
     evidence.lease.resumable = terms_.resumable;
     evidence.backup = backup_;
     Decision decision = decide(evidence);
-    if (decision.verb == Decision::Verb::kLead) {
-      if (epoch == Epoch()) return decision;
-      for (const Witness& peer : peers) warn_of_stray_writes(parts_.env.log, peer, decision);
-      return decision;
-    }
+    if (decision.verb == Decision::Verb::kLead) return decision;
     if (decision.awaits(Decision::Source::kBackup) && backup_.trouble.empty()) {
       TRY(gather_backup());
     } else if (decision.awaits(Decision::Source::kNodes) &&
