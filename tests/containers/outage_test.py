@@ -6,6 +6,7 @@ import shutil
 import signal
 import sqlite3
 import sys
+import time
 
 from container import ContainerCase
 from support.backed_up import BackupCase
@@ -18,6 +19,7 @@ GOES_ON = "goes on without its lease"
 ENDS = "not the primary any more"
 REFUSES = "does not lead without the store, as "
 LEASE = {"type": "bucket", "bucket": {"ttl": "3s", "poll-interval": "100ms"}}
+STAYS_S = 3  # for so long a primary without the store may go on after it has last asked its standby
 # A copy of the application keeps a lock while it lives. One that finds it taken leaves `overlap`.
 ALONE = """exec 9>> "$0/lock"; flock -n 9 || touch "$0/overlap"; echo >> "$0/starts"; exec "$@" """
 
@@ -164,6 +166,17 @@ class Asynchronous(OutageCase):
             (node.data / name).write_bytes(content)
         node.configure(lease={"candidate": False}).start(wait=False)
         until(lambda: not (node.data / "last-holder").exists())
+
+    def test_a_node_with_a_garbled_last_holder_says_so_and_leads_once_it_has_the_store(self):
+        node = self.first()
+        for count, content in enumerate((b"", b"1", b"\xff\n", b"1\n\0\0\n", b"1\n" * 4096), 1):
+            node.stop()
+            (node.data / "last-holder").write_bytes(content)
+            self.cut_off(node)
+            self.assert_stays_replica(node.start(wait=False), "it is not the last primary")
+            self.assertEqual(node.logged("a file is damaged"), count)
+            self.reconnect(node)
+            self.assert_stored(node, [1])
 
     def test_the_key_stops_writes_with_the_lease(self):
         node = self.first(**{"on-outage": "stop"})
@@ -464,7 +477,8 @@ class Standby(OutageCase, ProxyCase):
             node.start(wait=False)
         self.assert_confirms(nodes, [1, 2])
 
-    def test_a_primary_resumes_after_its_release_and_its_successor_outwaits_it(self):
+    def resume_after_release(self):
+        """Returns the primary, which is frozen, and the standby, which is killed."""
         active, standby = nodes = self.pair_at("standby-or-backup")
         self.until_pledged(active)
         standby.end(signal.SIGTERM)
@@ -476,11 +490,26 @@ class Standby(OutageCase, ProxyCase):
         active.freeze()
         standby.kill()
         self.assertIn("asked", (standby.data / "last-holder").read_text())
+        return nodes
+
+    def assert_outwaits(self, active, standby):
         self.reconnect(standby)
-        standby.start(wait=False)
-        until(lambda: answers(primary_of([standby])))
+        began = time.monotonic()
+        primary_of([standby.start(wait=False)])
+        self.assertGreater(time.monotonic() - began, STAYS_S)
+        until(lambda: answers(standby))
         self.assertEqual(ask(standby, "/").text, "[1, 2]\n")
         active.process.send_signal(signal.SIGCONT)
+
+    def test_a_primary_resumes_after_its_release_and_its_successor_outwaits_it(self):
+        self.assert_outwaits(*self.resume_after_release())
+
+    def test_a_successor_with_a_garbled_last_holder_outwaits_it_too(self):
+        active, standby = self.resume_after_release()
+        file = standby.data / "last-holder"
+        file.write_text(file.read_text().replace("asked", "asjed"))
+        self.assert_outwaits(active, standby)
+        self.assertNotIn("asjed", file.read_text())
 
     def test_the_application_stops_and_starts_without_the_store(self):
         active, standby = nodes = self.confirming_pair()

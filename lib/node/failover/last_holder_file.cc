@@ -6,26 +6,43 @@
 #include "base/text.h"
 
 namespace litefs {
+namespace {
+
+std::optional<LastHolder> parse_last_holder(const Bytes& bytes) {
+  constexpr std::string_view kPledge = "pledge ", kAsked = "asked ";
+  if (bytes.empty() || bytes.back() != '\n') return std::nullopt;
+  std::istringstream lines(std::string(bytes.begin(), bytes.end()));
+  LastHolder found;
+  std::string line;
+  if (!std::getline(lines, line) || !read_number(line, 10, found.epoch.value)) return std::nullopt;
+  while (std::getline(lines, line)) {
+    if (line.starts_with(kPledge)) {
+      found.pledge = line.substr(kPledge.size());
+    } else if (line == "held 0" || line == "held 1") {
+      found.holds_application = line == "held 1";
+    } else if (!line.starts_with(kAsked) || !read_number(line.substr(kAsked.size()), 10, found.resumable.value)) {
+      return std::nullopt;
+    }
+  }
+  return found;
+}
+
+}  // namespace
 
 Status LastHolderFile::read() {
   constexpr size_t kBytesMax = 4096;
-  constexpr std::string_view kPledge = "pledge ", kAsked = "asked ";
-  const Result<Bytes> bytes = files_.read_all(path_, kBytesMax);
-  if (!bytes.ok()) return bytes.error().code() == ErrorCode::kNotFound ? Status() : bytes.error();
-  if (bytes.value().empty() || bytes.value().back() != '\n') return {};
-  std::istringstream lines(std::string(bytes.value().begin(), bytes.value().end()));
-  LastHolder found;
-  std::string line;
-  if (!std::getline(lines, line) || !read_number(line, 10, found.epoch.value)) return {};
-  while (std::getline(lines, line)) {
-    if (line.starts_with(kPledge)) found.pledge = line.substr(kPledge.size());
-    if (line.starts_with(kAsked) && !read_number(line.substr(kAsked.size()), 10, found.resumable.value)) return {};
-    if (line == "held 0" || line == "held 1") found.holds_application = line == "held 1";
+  const Result<FileInfo> info = files_.info(path_);
+  if (!info.ok()) return info.error().code() == ErrorCode::kNotFound ? Status() : info.error();
+  stored_.reset();
+  if (info.value().size_bytes <= kBytesMax) stored_ = parse_last_holder(TRY(files_.read_all(path_, kBytesMax)));
+  set(stored_.value_or(LastHolder{.resumable = LastHolder::kUnknownEpoch}));
+  if (!stored_) {
+    log_.warning("a file is damaged, so this node leads only after it has reached the lease's store")
+        .kv("file", path_)
+        .kv("to_mend", "if you have run 'litefs app stop' or 'start' while that store was away, repeat it");
   }
-  stored_ = found;
-  set(found);
   MutexLock lock(mutex_);
-  stored_resumable_ = found.resumable;
+  stored_resumable_ = stored_.value_or(LastHolder()).resumable;
   return {};
 }
 

@@ -22,6 +22,8 @@
 namespace litefs {
 
 struct LastHolder {
+  static constexpr Epoch kUnknownEpoch{UINT64_MAX};  // any primary may have asked
+
   Epoch epoch{};
   std::string pledge{};
   std::optional<bool> holds_application{};
@@ -35,7 +37,7 @@ class LastHolderFile {
   LastHolderFile(FileSystem& files, const std::string& data_dir, const Log& log)
       : files_(files), log_(log), directory_(data_dir), path_(data_dir + "/last-holder") {}
 
-  // A file of another format counts as absent. Before any other call.
+  // A damaged file gives the node no right to lead, and kUnknownEpoch as `resumable`. Before any other call.
   Status read();
   LastHolder get() const;
   void set(const LastHolder& content);
@@ -53,7 +55,7 @@ class LastHolderFile {
   const Log& log_;
   const std::string directory_;
   const std::string path_;
-  std::optional<LastHolder> stored_{LastHolder()};  // nothing: a write has failed
+  std::optional<LastHolder> stored_{LastHolder()};  // nothing: it is damaged, or a write has failed
   mutable Mutex mutex_;                             // a leaf
   LastHolder content_ GUARDED_BY(mutex_);
   bool may_have_pledge_ GUARDED_BY(mutex_) = false;

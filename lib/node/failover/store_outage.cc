@@ -287,6 +287,9 @@ std::string StoreOutage::trouble() const {
 
 void StoreOutage::observe(const LeaseState& state) {
   if (!is_in_bucket_) return;
+  // No primary of a later epoch can have asked.
+  if (resumable() == LastHolder::kUnknownEpoch && state.epoch != Epoch())
+    remember([&](LastHolder& last) { last.resumable = std::max(state.epoch, parts_.node.epoch()); });
   const uint64_t cluster = parts_.node.cluster_of_lease(state.note.cluster_id);
   const Result<Roster> roster = Roster::parse(state.note.text);
   const bool is_own = was_last_epoch_own(parts_.node.node(), parts_.node.epochs().synced, state.acquired_by,
