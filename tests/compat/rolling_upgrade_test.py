@@ -22,6 +22,7 @@ from stored_backups import BUCKET_LEASE
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
 from support.file_tree import tree_of
+from support.files import ARCHIVE, lost_files
 from support.follower import Follower
 from support.mounted import now_text
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
@@ -304,6 +305,60 @@ class FilesAndFeed(ReleaseCase):
         self.assertEqual(follower.counts["snapshot"], 1)
 
 
+class GoingBackWithFiles(BackedUpCase):
+    def upload(self, node, program, name):
+        node.program = program
+        node.start()
+        until(lambda: node.request("/readyz").status == 200)
+        (node.directory / "app" / name).write_text(name)
+        self.sync(node)
+        position = node.position(ARCHIVE)
+        node.stop()
+        return position
+
+    def node_with_files(self):
+        node = self.node().use("serve")
+        app = node.directory / "app"
+        app.mkdir()
+        return node.configure(serve={"dir": str(app)}, files={"dir": str(app)}, backup=self.backup_section())
+
+    def assert_stored(self, node, names):
+        for name in names:
+            node.output("files", "restore", name, self.top / name)
+            self.assertEqual([(where / name).read_text() for where in (node.directory / "app", self.top)], [name] * 2)
+        self.assertEqual(lost_files(node), {})
+
+    def test_an_archive_that_the_release_has_begun_stays_where_it_finds_it(self):
+        node = self.node_with_files()
+        positions = [self.upload(node, *step) for step in ((OLD, "first"), (NEW, "second"), (OLD, "third"))]
+        self.assertEqual(positions, sorted(set(positions)))
+        self.assertFalse((node.data / "archive").exists())
+        self.assert_stored(node, ["first", "second", "third"])
+
+    def assert_refused(self, node):
+        self.upload(node, NEW, "first")
+        self.assertTrue((node.data / "archive").exists())
+        before = tree_of(node.directory / "app"), (node.data / "node").read_bytes()
+        node.program = OLD
+        self.assertEqual(node.start(wait=False).end(), 1)
+        self.assertTrue(node.logged("(format 'archive', version 1) is of a later release"))
+        self.assertEqual((tree_of(node.directory / "app"), (node.data / "node").read_bytes()), before)
+        self.upload(node, NEW, "second")
+
+    def test_an_archive_in_the_data_directory_keeps_the_release_from_starting(self):
+        node = self.node_with_files()
+        self.assert_refused(node)
+        node.data.rename(self.top / "moved")
+        self.upload(node.configure(backup={"restore-if-empty": True}), OLD, "third")
+        self.assert_stored(node, ["first", "second", "third"])
+
+    def test_so_does_an_archive_in_a_place_of_its_own(self):
+        node = self.node_with_files().configure(lease=BUCKET_LEASE)
+        node.use_default_data_dir(node.directory / "app").environment["XDG_STATE_HOME"] = str(self.top / "state")
+        self.assert_refused(node)
+        self.assert_stored(node, ["first", "second"])
+
+
 class Erasure(BackedUpCase):
     def test_an_old_node_is_named_and_the_release_restores_all_other_databases(self):
         new, old = nodes = self.cluster(2, start=False, backup=self.backup_section())
@@ -483,6 +538,6 @@ elif RELEASE.has_preload:
 else:
     del LeftBehind, OldLibrary
 if not RELEASE.has_files:
-    del FilesAndFeed, Erasure
+    del FilesAndFeed, GoingBackWithFiles, Erasure
 
 main()

@@ -8,6 +8,7 @@
 #include "base/stored_format.h"
 #include "db/kept/lost_state.h"
 #include "db/state/control.h"
+#include "env/data_layout.h"
 
 namespace litefs {
 namespace {
@@ -30,15 +31,17 @@ constexpr std::array kStoredFormats = {
     StoredFormat{"segment", 1},  // changelog/change_log.h
     StoredFormat{"record", 1},   // changelog/record.h
     StoredFormat{"lost", 2},     // db/kept/lost_state.h
+    StoredFormat{"archive", 1},  // env/data_layout.h
 };
 
 constexpr size_t kStoredTextBytesMax = 64u << 10;
 
 std::string formats_path(const std::string& data_dir) { return data_dir + "/formats"; }
 
-std::string formats_text(bool shares_pages) {
+Result<std::string> formats_text(FileSystem& files, const std::string& data_dir, bool shares_pages) {
   std::string text;
   for (const StoredFormat& format : kStoredFormats) {
+    if (format.name == "archive" && !TRY(files.exists(data_dir + "/" + kArchiveDirName))) continue;
     const uint64_t version = format.name == "lost" && !shares_pages ? 1 : format.version;
     text.append(format.name).append(" ").append(std::to_string(version)).append("\n");
   }
@@ -111,8 +114,8 @@ Status upgrade_data_formats(FileSystem& files, const std::string& data_dir) {
   const bool is_of_first_release = TRY(stored_text(files, data_dir + "/node")).find("epoch-of") == std::string::npos;
   const std::string stored = TRY(stored_text(files, formats_path(data_dir)));
   if (stored.empty() && is_of_first_release) TRY(mark_replicas_as_served(files, data_dir));
-  if (stored == formats_text(false)) return {};
-  const std::string text = formats_text(may_have_shared_state(files, data_dir));
+  if (stored == TRY(formats_text(files, data_dir, false))) return {};
+  const std::string text = TRY(formats_text(files, data_dir, may_have_shared_state(files, data_dir)));
   if (stored == text) return {};
   const Status written = files.write_atomically(formats_path(data_dir), as_bytes(text));
   // A missing file means the same versions, so a node can start on a full disk.
@@ -120,7 +123,7 @@ Status upgrade_data_formats(FileSystem& files, const std::string& data_dir) {
 }
 
 Status raise_lost_format(FileSystem& files, const std::string& data_dir) {
-  const std::string text = formats_text(true);
+  const std::string text = TRY(formats_text(files, data_dir, true));
   if (TRY(stored_text(files, formats_path(data_dir))) == text) return {};
   return files.write_atomically(formats_path(data_dir), as_bytes(text));
 }

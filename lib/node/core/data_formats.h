@@ -8,6 +8,7 @@
 // A directory without the file is new, or of a release before 0.2.0. All of its formats have the versions of 0.2.0.
 //
 // "lost" is 2 only while a lost state shares pages with its database, which an earlier release would overwrite.
+// "archive" is listed only while DATA/archive exists, where an earlier release would not find the archive of the files.
 //
 // Thread rule: one thread at a time, of the process that holds DATA/lock.
 #pragma once
