@@ -327,11 +327,11 @@ Status ClusterKeys::finish_backup_level() {
   DurabilityOptions& durability = options_.durability;
   if (!durability.has_backup_level()) return {};
   if (reader_.line_of("backup.url") == 0) return wrong("durability", "the level backup needs backup.url");
-  if (reader_.line_of("durability.at") != 0 && durability.holds_commits())
+  if (reader_.line_of("durability.at") == 0) durability.at_response = true;
+  if (durability.groups_commits || (durability.holds_commits() && durability.needs_store()))
     return wrong("durability.at", "a commit cannot wait for the backup; write 'response'");
   if (durability.has_standby_level() && !options_.lease.is_in_bucket())
     return wrong("durability", "the level standby-or-backup needs 'lease.type: bucket'");
-  durability.at_response = true;
   std::vector<Durability*> all{&durability.otherwise};
   for (DurabilityOptions::Rule& rule : durability.rules) all.push_back(&rule.durability);
   for (Durability* one : all) {

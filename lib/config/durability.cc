@@ -103,6 +103,15 @@ const Durability& DurabilityOptions::wanted_of(const std::string& name) const {
   return otherwise;
 }
 
+Durability DurabilityOptions::of(const std::string& name) const {
+  if (!holds_commits()) return {};
+  const Durability& wanted = wanted_of(name);
+  if (!wanted.or_standby) return wanted;
+  Durability either = wanted.by_standby();
+  either.in_backup = either.or_standby = true;
+  return either;
+}
+
 bool DurabilityOptions::has_backup_level() const { return holds_for_any(*this, std::mem_fn(&Durability::in_backup)); }
 
 bool DurabilityOptions::has_standby_level() const { return holds_for_any(*this, std::mem_fn(&Durability::or_standby)); }

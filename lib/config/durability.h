@@ -14,14 +14,14 @@ struct Durability {
     kAsync,     // for nothing
     kReplicas,  // for `replicas` of them; with 0 for none, but the lease is looked at on a mount, too
     kQuorum,    // for a majority of the voters, the primary among them
-    kAllVoters,  // for each of several voters. Only the output gate asks for that, in the backup's place
+    kAllVoters,  // for each of several voters. That is asked for only in the backup's place
   };
   Level level = Level::kAsync;
   uint32_t replicas = 0;
   bool durable = false;  // a node counts when it has synced the record
   int64_t timeout_ms = 5000;
   bool falls_back = false;  // behind the timeout the commit succeeds as an asynchronous one
-  bool in_backup = false;   // the backup must have it, too. Only responses wait for that
+  bool in_backup = false;   // the backup must have it, too. Commits wait for that only with `or_standby`
   bool or_standby = false;  // in the backup's place, all voters of the bucket's lease will do
 
   bool waits() const { return level >= Level::kQuorum || (level == Level::kReplicas && replicas > 0); }
@@ -54,7 +54,7 @@ struct DurabilityOptions {
   const Durability& wanted_of(const std::string& name) const;
   bool holds_commits() const { return !at_response || groups_commits; }
   // What its commits themselves wait for.
-  Durability of(const std::string& name) const { return holds_commits() ? wanted_of(name) : Durability(); }
+  Durability of(const std::string& name) const;
   bool has_level(Durability::Level level) const;
   bool has_backup_level() const;
   bool has_standby_level() const;

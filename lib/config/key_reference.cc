@@ -178,7 +178,8 @@ constexpr KeyReference kKeyReferences[] = {
      "wait."},
     {"durability.at", kNewKey, "commit", "`response` with the levels that name the backup",
      "What waits: each `commit`, or each `response` of the proxy and `litefs sync`. With `group` both wait, and the "
-     "commits of an embedded node share round trips."},
+     "commits of an embedded node share round trips. The level `backup` takes only `response`, and "
+     "`standby-or-backup` also `commit`."},
     {"application.health-url", kNewKey, "", "",
      "An `http://` URL of this node's application, or a path at `proxy.target`. The node asks it every second. A "
      "status from 200 to 399 is a good answer."},

@@ -22,9 +22,6 @@ constexpr std::chrono::milliseconds kRemovalSettles{20};
 constexpr int64_t kRoundCountsForNs = 100'000'000;
 // All writes wait meanwhile.
 constexpr int64_t kLastCommitsMaxMs = 2000;
-// So long has the standby before an upload is hurried, which costs a request.
-constexpr std::chrono::milliseconds kStandbyHeadStart{200};
-constexpr std::chrono::milliseconds kStandbyLookEvery{5};
 // Each costs is_clear() a system call.
 constexpr size_t kClearDatabasesMax = 8;
 // A large transaction that holds up other databases' responses for so long is worth a warning.
@@ -510,9 +507,7 @@ void OutputGate::upload(const std::shared_ptr<Round>& round, const Positions& po
   uploads_.post_or_run([=, this] {
     Runtime& runtime = parts_.env.runtime;
     const auto is_needless = [this, step] { return step->has_ended || is_stopping_; };
-    while (or_standby && !is_needless() && runtime.now() < began + kStandbyHeadStart &&
-           parts_.followers.has_all_voters())
-      runtime.sleep_for(kStandbyLookEvery);
+    if (or_standby) parts_.gate.give_standby_head_start(began, is_needless);
     if (step->has_ended) return;
     const auto spent = std::chrono::floor<std::chrono::milliseconds>(runtime.now() - began);
     const BackupControl::Wait wait{.timeout_ms = std::max<int64_t>(0, timeout_ms - spent.count()),

@@ -273,7 +273,7 @@ void CommitServer::finish_close(const Call& call, const std::string& name) {
 bool CommitServer::is_waited_for(const std::string& name) const {
   const Options& options = node_.options();
   const Durability wanted = options.durability.wanted_of(name);
-  if (options.durability.holds_commits()) return wanted.waits();
+  if (options.durability.holds_commits()) return options.durability.of(name).waits();
   return options.proxy.is_wanted() && (wanted.waits() || wanted.in_backup);
 }
 

@@ -170,6 +170,7 @@ class NodeBackup final : public BackupService, private NodeWatcher {
     };
     const Runtime::TimePoint until = deadline_after(wait.timeout_ms);
     const uint64_t before_bytes = counters_.uploaded_bytes;
+    ask_for_prepared(positions);
     Status stored = wait_restorable(positions, wait, until, is_primary, Audit::kNo);
     // A directory that was moved away is made again by the next pack, and that pack alone restores nothing.
     if (stored.ok() && !ending_.is_abandoned && is_directory() && !env_.files.info(directory() + "/format").ok())
@@ -279,6 +280,16 @@ class NodeBackup final : public BackupService, private NodeWatcher {
   Runtime::TimePoint deadline_after(int64_t ms) const {
     constexpr int64_t kAbandonedMaxMs = 500;
     return env_.runtime.now() + std::chrono::milliseconds(ending_.is_abandoned ? std::min(ms, kAbandonedMaxMs) : ms);
+  }
+
+  void ask_for_prepared(const BackupProgress::Positions& positions) {
+    Node* const node = node_;
+    for (const auto& [name, position] : positions) {
+      const std::shared_ptr<Database> database = node ? node->store().find(name) : nullptr;
+      if (!database || database->position().txid >= position.txid) continue;
+      const Position logged = database->info().received;
+      if (logged.txid == position.txid) queue_.note_prepared(name, logged, env_.clock.wall_ms());
+    }
   }
 
   void position_moved(const std::string& name, std::span<const TransactionInfo> steps) override {

@@ -21,7 +21,7 @@ Error log_does_not_continue() { return {ErrorCode::kNotFound, "the log does not 
 
 Status DatabaseFeed::read(FeedRound& round, bool is_awaited) {
   // A database without any transaction is about to be made or adopted. That is no deletion of one that the backup has.
-  has_more_ = database_->position() != Position();
+  has_more_ = read_end() != Position();
   if (!has_more_) return {};
   if (!is_attached_) attach(round, database_->info());
   Status done = is_lost_ ? Status() : read_log(round, is_awaited);
@@ -51,6 +51,13 @@ Status DatabaseFeed::read(FeedRound& round, bool is_awaited) {
   }
   if (floor_ms_ > round.run.environment().clock.wall_ms() + kFutureMsMax) floor_ms_ = 0;
   return done;
+}
+
+// A prepared record may also have been stored by an earlier run.
+Position DatabaseFeed::read_end() const {
+  const DatabaseInfo info = database_->info();
+  const bool takes_last = info.received != Position() && (info.received == prepared_ || info.received == read_);
+  return takes_last ? info.received : info.position;
 }
 
 void DatabaseFeed::begin_at(const Position& position, bool exists) {
@@ -131,7 +138,7 @@ void DatabaseFeed::skip_to_present(FeedRound& round, Timeline::Begin begin) {
 }
 
 Status DatabaseFeed::read_log(FeedRound& round, bool is_awaited) {
-  const Position committed = database_->position();
+  const Position committed = read_end();
   // Records that wait for their group are in memory. What that group waits for has room of its own.
   uint64_t waiting_bytes = 0;
   for (const Record& record : pending_) waiting_bytes += record.size_bytes;

@@ -40,6 +40,8 @@ class DatabaseFeed {
 
   Database& database() const { return *database_; }
 
+  // Lets the record of a commit that waits for the backup count as committed (db/capture/prepared_commit.h).
+  void admit_prepared(const Position& position) { prepared_ = position; }
   // Adds to pending() while the round has room. `is_awaited`: a group waits for this database, which gets some room in
   // any case.
   Status read(FeedRound& round, bool is_awaited);
@@ -63,6 +65,7 @@ class DatabaseFeed {
   void close_cursor();
 
  private:
+  Position read_end() const;
   void attach(FeedRound& round, const DatabaseInfo& info);
   Status reattach(FeedRound& round);
   void skip_to_present(FeedRound& round, Timeline::Begin begin);
@@ -78,6 +81,7 @@ class DatabaseFeed {
   std::optional<Record> large_;  // the cursor's record, while its pieces are being stored
   Position read_;
   Position taken_;
+  Position prepared_;
   int64_t floor_ms_ = 0;
   bool is_attached_ = false;
   bool is_confirmed_ = false;  // `taken_` is known to be a position of this database

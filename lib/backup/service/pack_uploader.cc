@@ -76,6 +76,10 @@ Status PackUploader::run() {
       parts_.progress.lacks(name, wall_ms);
       want(name);
     }
+    for (const auto& [name, position] : work->prepared) {
+      if (const std::shared_ptr<Database> database = parts_.databases.find(name))
+        feeds_.try_emplace(name, database).first->second.admit_prepared(position);
+    }
     if (env_.runtime.now() >= next_sweep) {
       want_lacking(parts_.databases.open_ones());
       next_sweep = env_.runtime.now() + kSweepEvery;

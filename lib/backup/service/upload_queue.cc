@@ -33,6 +33,14 @@ void UploadQueue::note_commit(const std::string& name, int64_t wall_ms) {
   pack_work_.commits.try_emplace(name, wall_ms);
 }
 
+void UploadQueue::note_prepared(const std::string& name, const Position& position, int64_t wall_ms) {
+  MutexLock lock(mutex_);
+  if (!is_open_) return;
+  pack_work_.prepared[name] = position;
+  pack_work_.commits.try_emplace(name, wall_ms);
+  for_packs_.notify_all();
+}
+
 int64_t UploadQueue::oldest_commit_ms() {
   MutexLock lock(mutex_);
   int64_t oldest_ms = 0;

@@ -46,6 +46,8 @@ class UploadQueue {
 
   // Only notes and wakes.
   void note_commit(const std::string& name, int64_t wall_ms);
+  // The same for a commit that is in the log, and waits for the backup.
+  void note_prepared(const std::string& name, const Position& position, int64_t wall_ms);
   // Of the commits that have not been taken yet; 0: there is none.
   int64_t oldest_commit_ms();
   // While anybody hurries, packs do not wait for the interval.
@@ -65,6 +67,7 @@ class UploadQueue {
     std::map<std::string, int64_t> commits;  // each database with the time of its oldest
     std::optional<SnapshotBatch> batch;
     bool is_only_audit = false;  // no pack is due yet
+    std::map<std::string, Position> prepared{};
   };
   // Nothing: the queue is closed.
   std::optional<PackWork> wait_for_pack_work(const PackWait& wait);

@@ -71,7 +71,7 @@ class BackupControl {
   // error. kUnavailable: the backup is refused, or a database is stopped.
   virtual Status sync(const Wait& wait) = 0;
   // Uploads at once, and blocks until the store has taken these positions. Unlike sync() it does not ask the store what
-  // else it still has. Errors as there.
+  // else it still has. A position may be that of a commit which waits (db/capture/prepared_commit.h). Errors as there.
   virtual Status upload(const std::vector<std::pair<std::string, Position>>& positions, const Wait& wait) = 0;
   // Blocks until the store has been asked for what it is taken to have, so that status() tells of what it has lost.
   // Uses only the wait's timeout and cancellation.

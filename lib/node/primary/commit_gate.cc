@@ -6,6 +6,7 @@
 #include "db/capture/prepared_commit.h"
 #include "db/lifecycle/file_sharing.h"
 #include "db/plain/checkpointer.h"
+#include "node/core/backup_control.h"
 
 namespace litefs {
 namespace {
@@ -14,6 +15,14 @@ namespace {
 constexpr int64_t kWriterCheckEveryMs = 1000;
 // A checkpoint that is under way holds up the look at a changed file.
 constexpr int kFollowTries = 5;
+// So long has the standby before an upload is hurried, which costs a request.
+constexpr std::chrono::milliseconds kStandbyHeadStart{200};
+constexpr std::chrono::milliseconds kStandbyLookEvery{5};
+// The commits of so many databases can share an upload.
+constexpr size_t kUploadWaitsMax = 16;
+// A wait for the backup gives its thread to the next one after this time, and is repeated.
+constexpr int64_t kUploadTurnMs = 500;
+constexpr std::chrono::milliseconds kUploadAgainAfter{20};
 
 int64_t monotonic_ms(Clock& clock) { return clock.monotonic_ns() / 1'000'000; }
 
@@ -42,7 +51,8 @@ CommitGate::CommitGate(const NodeEnvironment& environment, const Options& option
       followers_(followers),
       workers_(workers),
       calls_(std::move(calls)),
-      wants_quorum_(options.durability.has_level(Durability::Level::kQuorum)) {}
+      wants_quorum_(options.durability.has_level(Durability::Level::kQuorum)),
+      uploads_(env_.runtime, "commit-backup", WorkerPool::Size{.max = kUploadWaitsMax}) {}
 
 bool CommitGate::has_lease() {
   const int64_t end_ms = lease_end_ms_;
@@ -139,7 +149,7 @@ void CommitGate::run_later(const std::shared_ptr<Commit>& commit, const Status& 
   const Result<bool> waits = advance(*commit, waited);
   if (!waits.ok() || !waits.value()) return done(waits.ok() ? Status() : waits.error());
   if (commit->stage == Stage::kConnecting && followers_.is_met(commit->need)) return run_later(commit, {}, done);
-  followers_.wait(commit->need, commit->until_ms, [=, this](const Status& ended) {
+  await(commit->need, commit->until_ms, [=, this](const Status& ended) {
     // A wait may end on the loop's thread. A worker takes over if the record has to be written, or falls in doubt.
     if (!commit->holds_writer || (commit->stage == Stage::kReplicating && ended.ok()))
       return run_later(commit, ended, done);
@@ -167,6 +177,8 @@ Result<bool> CommitGate::advance(Commit& commit, const Status& waited) {
   if (commit.stage == Stage::kConnecting) {
     if (!TRY(go_on(commit, waited))) return accept(commit);
     commit.need.txid = TRY(commit.database->commit().prepare(commit.point));
+    // The TXIDs of an erased database may begin anew.
+    if (commit.need.durability.or_standby) followers_.backed_up(commit.need.name, TxId());
     commit.stage = Stage::kLogged;
   }
   CHECK(commit.stage == Stage::kLogged);
@@ -242,8 +254,39 @@ Status CommitGate::wait_connected(const Commit& commit) {
 Status CommitGate::wait(const Commit& commit) {
   const auto ended = std::make_shared<std::promise<Status>>();
   std::future<Status> end = ended->get_future();
-  followers_.wait(commit.need, commit.until_ms, [ended](const Status& status) { ended->set_value(status); });
+  await(commit.need, commit.until_ms, [ended](const Status& status) { ended->set_value(status); });
   return end.get();
+}
+
+void CommitGate::await(const Followers::Need& need, int64_t until_ms, Followers::Done done) {
+  if (!need.durability.or_standby || !env_.backup) return followers_.wait(need, until_ms, std::move(done));
+  const auto has_ended = std::make_shared<std::atomic<bool>>(false);
+  followers_.wait(need, until_ms, [has_ended, done = std::move(done)](const Status& ended) {
+    *has_ended = true;
+    done(ended);
+  });
+  ask_backup(need, env_.runtime.now(), [has_ended] { return has_ended->load(); });
+}
+
+void CommitGate::ask_backup(const Followers::Need& need, Runtime::TimePoint began,
+                            const std::function<bool()>& is_needless) {
+  if (is_needless()) return;
+  uploads_.post([=, this] {
+    give_standby_head_start(began, is_needless);
+    if (is_needless()) return;
+    const Status uploaded = env_.backup->upload({{need.name, Position{Epoch(), need.txid, Checksum()}}},
+                                                {.timeout_ms = kUploadTurnMs, .is_cancelled = is_needless});
+    // An upload that a stopping node abandons succeeds too.
+    if (uploaded.ok() && env_.backup->stored_position(need.name).value_or(Position()).txid >= need.txid)
+      followers_.backed_up(need.name, need.txid);
+    if (!is_needless()) env_.runtime.sleep_for(kUploadAgainAfter);
+    ask_backup(need, began, is_needless);
+  });
+}
+
+void CommitGate::give_standby_head_start(Runtime::TimePoint began, const std::function<bool()>& is_needless) {
+  while (!is_needless() && env_.runtime.now() < began + kStandbyHeadStart && followers_.has_all_voters())
+    env_.runtime.sleep_for(kStandbyLookEvery);
 }
 
 // The only place where the gate lets a held writer publish.
@@ -287,7 +330,7 @@ void CommitGate::begin_doubt(Database& database, const std::optional<Durability>
     doubts_[info.name] = need;
   }
   calls_.doubts_changed();
-  followers_.wait(need, INT64_MAX, [this](const Status&) { calls_.doubts_changed(); });
+  await(need, INT64_MAX, [this](const Status&) { calls_.doubts_changed(); });
 }
 
 bool CommitGate::has_unsettled(Database& database) {

@@ -1,6 +1,7 @@
 // Decides whether a commit may come about: the lease must not have run out, and replicas must have the transaction
 // where its durability says so. A front end asks when the writer has written all pages, before anybody can read them.
-// db/capture/prepared_commit.h has what happens to the database.
+// db/capture/prepared_commit.h has what happens to the database. At the level standby-or-backup the backup gets the
+// record as a replica does, if the standby is slow, and can confirm it in the standby's place.
 //
 // Errors: kOutcomeUnknown, where the record has been sent. After any other the commit has not happened and never will:
 // kReadOnly (no lease), kUnavailable (too few replicas are connected), kBusy (an earlier commit is in doubt). Behind an
@@ -15,6 +16,7 @@
 #include "config/options.h"
 #include "db/capture/commit_point.h"
 #include "db/store.h"
+#include "env/worker_pool.h"
 #include "node/core/node_environment.h"
 #include "node/primary/followers.h"
 
@@ -77,6 +79,8 @@ class CommitGate {
   // The same without waiting, for a transaction that is published. `done` is called once, on any thread.
   void replicate_later(const std::shared_ptr<Database>& database, TxId txid, const Durability& durability,
                        Followers::Done done);
+  // Blocks for as long as the standby may make an upload needless that has been due since `began`.
+  void give_standby_head_start(Runtime::TimePoint began, const std::function<bool()>& is_needless);
 
   enum class Doubt {
     kNone,
@@ -130,6 +134,8 @@ class CommitGate {
   Status sync(const Commit& commit);
   Status wait_connected(const Commit& commit);
   Status wait(const Commit& commit);
+  void await(const Followers::Need& need, int64_t until_ms, Followers::Done done);
+  void ask_backup(const Followers::Need& need, Runtime::TimePoint began, const std::function<bool()>& is_needless);
   Result<bool> accept(const Commit& commit);
   Result<bool> finish(const Commit& commit, const Status& replicated);
 
@@ -154,6 +160,7 @@ class CommitGate {
   std::map<std::string, TxId> fallen_back_ GUARDED_BY(mutex_);
   std::set<std::string> waited_in_vain_ GUARDED_BY(mutex_);
   std::map<std::shared_ptr<Database>, Watched> watched_ GUARDED_BY(mutex_);
+  WorkerPool uploads_;  // gets its threads with the first wait for the backup
 };
 
 }  // namespace litefs

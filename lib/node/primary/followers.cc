@@ -78,6 +78,15 @@ TxId Followers::acknowledged(NodeId replica, const std::string& name, TxId recei
   return to_sync;
 }
 
+void Followers::backed_up(const std::string& name, TxId txid) {
+  {
+    MutexLock lock(mutex_);
+    if (txid.value == 0) return void(backed_up_.erase(name));
+    backed_up_[name] = std::max(backed_up_[name], txid);
+  }
+  end_met_waits();
+}
+
 std::vector<Followers::Follower> Followers::all() {
   MutexLock lock(mutex_);
   std::vector<Follower> all;
@@ -148,6 +157,8 @@ bool Followers::is_met(const Need& need) {
 bool Followers::is_met_locked(const Need& need) const {
   if (!need.durability.waits()) return true;
   if (need.durability.level == Durability::Level::kAllVoters) {
+    const auto stored = backed_up_.find(need.name);
+    if (need.durability.or_standby && need.txid <= (stored == backed_up_.end() ? TxId() : stored->second)) return true;
     // Only with this epoch as synced does a voter outrank a node with commits of an epoch in between (ranking.h).
     const auto vouches = [&](NodeId node) NO_THREAD_SAFETY_ANALYSIS {
       return node == self_ || (has(node, need) && replicas_.at(node).follower.has_said_synced);
@@ -232,6 +243,7 @@ void Followers::open() {
   MutexLock lock(mutex_);
   is_open_ = Status();
   received_by_departed_.clear();
+  backed_up_.clear();
 }
 
 void Followers::close(const Error& why) {

@@ -52,6 +52,8 @@ class Followers {
   void set_disk_trouble(NodeId replica, bool has_trouble);
   // Answers a TXID that the replica is to sync for a waiting commit; 0: none.
   TxId acknowledged(NodeId replica, const std::string& name, TxId received, TxId durable);
+  // The backup has the database through this TXID, which meets a need with `or_standby`. 0 forgets that.
+  void backed_up(const std::string& name, TxId txid);
 
   std::vector<Follower> all();
   // All but the read replicas, on which no commit and no election relies.
@@ -116,6 +118,7 @@ class Followers {
   Mutex mutex_;
   std::map<NodeId, Replica> replicas_ GUARDED_BY(mutex_);
   std::map<std::string, TxId> received_by_departed_ GUARDED_BY(mutex_);
+  std::map<std::string, TxId> backed_up_ GUARDED_BY(mutex_);
   bool has_had_any_ GUARDED_BY(mutex_) = false;
   std::vector<Voters> voters_ GUARDED_BY(mutex_);
   Voters all_voters_ GUARDED_BY(mutex_);

@@ -367,8 +367,6 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
          << plan.listen.text() << ".\n";
     if (plan.is_everywhere && plan.is_local())
       text << "Each further node takes the next ports. Its application finds its own in $PORT.\n";
-  } else if (plan.is_pair()) {
-    text << "Commits do not wait for the other node. Confirm writes by 'litefs sync', or put the proxy in front.\n";
   } else if (plan.serves && plan.layout != InitLayout::kOneNode) {
     text << "Start applications by 'litefs run -- COMMAND', so that their commits wait for replicas.\n";
   }

@@ -87,13 +87,16 @@ std::string init_durability_text(const InitPlan& plan) {
                ? ""
                : "\n# Responses and 'litefs sync' wait for the backup.\ndurability:\n  level: backup\n";
   }
-  if (plan.is_pair()) {
+  if (plan.is_pair() && !plan.command.empty()) {
     return "\n# Responses and 'litefs sync' wait for the other node, or else for the backup.\n"
            "durability:\n  level: standby-or-backup\n";
   }
   const std::string waits = plan.command.empty() ? "A commit" : "A response";
-  return "\n# " + waits + " waits until a majority has synced it, so neither a failover nor a power cut loses it.\n" +
-         "durability:\n  level: quorum\n  durable: true\n" +
+  return "\n# " + waits +
+         (plan.is_pair() ? " waits until the other node has synced it, or else until the backup has it.\n"
+                           "durability:\n  level: standby-or-backup\n  at: commit\n"
+                         : " waits until a majority has synced it, so neither a failover nor a power cut loses it.\n"
+                           "durability:\n  level: quorum\n  durable: true\n") +
          (plan.command.empty() ? "  # With 'litefs serve', only programs that 'litefs run' has started can write.\n"
                                  "  # Nothing can bar the others from a new database, or while this node is down.\n"
                                  "  unguarded-writers: refuse\n"

@@ -63,7 +63,7 @@ does an application that runs on every node, which finds its port in PORT.
 A cluster gets a durable quorum, and two hosts get standby-or-backup, so that no failover or power cut loses a
 confirmed write. With COMMAND the proxy's responses wait for that, and without -mount each machine gets the unit
 litefs-app.service. Without COMMAND a cluster's commits wait, and 'litefs serve' refuses writers that 'litefs run' has
-not started. On two hosts only 'litefs sync' waits then.
+not started.
 
 With -backup, an empty node restores itself, and a single node gets the durability backup. -credentials reads
 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, or Azure's variables.
