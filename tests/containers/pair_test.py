@@ -109,4 +109,19 @@ class Mounted(Served):
     way = "mount"
 
 
+class Embedded(Case):
+    way = "vfs"
+
+    def test_the_store_confirms_a_transaction_over_two_databases(self):
+        node = self.node(lease={"type": "bucket"}, backup={"url": f"file://{self.top}/store", "interval": "1h"},
+                         durability={"level": "standby-or-backup", "at": "commit", "timeout": "1h"})
+        primary_of([node.start()])
+        node.write("a.db", CREATE, "ATTACH 'file:b.db?vfs=litefs' AS b", "CREATE TABLE b.t(x)", "BEGIN", insert(1),
+                   "INSERT INTO b.t VALUES(2)", "COMMIT")
+        node.kill()
+        for name, rows in ("a.db", [1]), ("b.db", [2]):
+            node.output("restore", name, self.top / name)
+            self.assertEqual(self.rows_in(self.top / name), rows)
+
+
 main()

@@ -102,15 +102,24 @@ Status CommitGate::commit_group(const std::string& super_journal, const Request&
   }
   if (!waits) return {};
   TRY(store_.capture_group(super_journal, true));
+  const bool asks_backup = std::ranges::any_of(commits, [](auto& one) { return one.need.durability.or_standby; });
+  const auto has_ended = std::make_shared<std::atomic<bool>>(false);
+  for (Commit& commit : commits) {
+    commit.need.txid = commit.database->info().received.txid;
+    if (!asks_backup || !env_.backup) continue;
+    // The backup takes a group only as a whole.
+    followers_.backed_up(commit.need.name, TxId());
+    ask_backup(commit.need, env_.runtime.now(), [has_ended] { return has_ended->load(); });
+  }
   Status all;
   Durability missed;
   for (Commit& commit : commits) {
-    commit.need.txid = commit.database->info().received.txid;
     if (!all.ok()) continue;
     missed = commit.need.durability;
     commit.stage = Stage::kLogged;
     all = run(commit);
   }
+  *has_ended = true;
   Status finished;
   for (Commit& commit : commits) {
     // So that none is applied long before the others.
