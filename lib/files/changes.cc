@@ -270,13 +270,6 @@ void Changes::retry_troubles() {
   for (auto& [path, change] : changes_) change.retry_ms = 0;
 }
 
-void Changes::refuse_if_beside_lack_of_room(const std::set<std::string>& directories) {
-  const auto is_beside = [&](const auto& change) {
-    return change.second.lacks_room && directories.contains(parent_path_of(change.first));
-  };
-  if (!directories.empty() && std::ranges::any_of(changes_, is_beside)) queue_.add_refusal();
-}
-
 void Changes::begin_round() {
   is_in_round_ = true;
   for (auto& [path, change] : changes_) {
@@ -333,7 +326,7 @@ bool Changes::finish(const std::string& path) {
     return true;
   }
   change.taken.reset();
-  change.is_tolerant = change.is_refused = change.is_foreign = change.lacks_room = false;
+  change.is_tolerant = change.is_refused = change.is_foreign = false;
   change.trouble.clear();
   change.since_ms = steady_ms();
   return true;
@@ -369,7 +362,6 @@ void Changes::fail(const std::string& path, const Error& why) {
   Change& change = changes_.at(path);
   change.need.is_awaited = false;
   change.trouble = why.message();
-  change.lacks_room = why.code() == ErrorCode::kNoSpace;
   change.is_foreign = is_lack_of_rights(why) && tree_.is_foreign(path);
   change.retry_ms = steady_ms() + std::clamp(steady_ms() - change.since_ms, kTroubleRetryMinMs, kTroubleRetryMaxMs);
   if (!std::exchange(change.is_refused, true) && !change.is_foreign) queue_.add_refusal();

@@ -8,8 +8,7 @@
 // spoils what has been read, and the path is owed as before.
 //
 // A path that cannot be stored keeps its *trouble* until it is, and is tried again ever more rarely. Each change of it
-// counts as one *refusal*, which fails the responses that are under way. Later ones do not wait for it. While a file
-// lacks room, each write beside it is a refusal too, as both may belong to one store.
+// counts as one *refusal*, which fails the responses that are under way. Later ones do not wait for it.
 //
 // Thread rule: one thread.
 #pragma once
@@ -52,7 +51,6 @@ struct Change {
   int64_t retry_ms = 0;       // not 0: after its trouble, nobody waits for it
   std::string trouble{};      // why it cannot be stored
   bool is_refused = false;    // no event has come since that trouble
-  bool lacks_room = false;    // the trouble is a limit of the archive
   bool is_foreign = false;    // the trouble is with a file that the application cannot have written
 };
 
@@ -96,8 +94,6 @@ class Changes {
   // For the end of a term: nothing is left for later.
   void owe_open();
   void retry_troubles();
-  // `directories`: those in which files have just been changed or replaced.
-  void refuse_if_beside_lack_of_room(const std::set<std::string>& directories);
   void set_close_wait(int64_t wait_ms) { close_wait_ms_ = wait_ms; }
   // What is owed now is awaited.
   void begin_round();

@@ -13,6 +13,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "files/archive_room.h"
 #include "files/event_queue.h"
@@ -38,8 +39,8 @@ class ChunkWriter {
   // Both answer what stands for the chunk in FileEntry::content.
   Result<std::string> store(ByteView chunk);
   Result<std::string> spool(ByteView chunk);
-  // Without it, spool() stores.
-  void set_spooling(bool spools) { spools_ = spools; }
+  // Without it, spool() stores. Answers the former setting.
+  bool exchange_spooling(bool spools) { return std::exchange(spools_, spools); }
   // Tells the archive's errors from those of a file.
   const Status& outcome() const { return outcome_; }
 

@@ -53,8 +53,7 @@ Status Recorder::run_round(Archive& archive, ArchiveRound& head, const std::set<
   if (!work.store.empty()) next_round_ms_ += std::min(kIdleMaxMs, kIdlePerRoundMs * (next_round_ms_ - began_ms));
   unsettled_store_ = work.is_settled ? "" : work.store;
   const bool lacks_room = !done.ok() && done.error().code() == ErrorCode::kNoSpace;
-  const bool is_first_lack = !std::exchange(has_lacked_room_, lacks_room);
-  chunks_.set_spooling(!lacks_room);
+  const bool has_spooled = chunks_.exchange_spooling(!lacks_room);
   if (done.ok()) return {};
   for (const Copier::Copy& copy : work.copies) {
     changes.give_back(copy.path);
@@ -69,7 +68,7 @@ Status Recorder::run_round(Archive& archive, ArchiveRound& head, const std::set<
   chunks_.release_scratch();
   archive.empty_wal();
   // The next round spools nothing, so it refuses each file that does not fit by itself.
-  return Error(is_first_lack ? ErrorCode::kBusy : ErrorCode::kNoSpace, done.error().message());
+  return Error(has_spooled ? ErrorCode::kBusy : ErrorCode::kNoSpace, done.error().message());
 }
 
 Status Recorder::fill(Work& work, const std::set<std::string>& mapped) {
@@ -126,8 +125,6 @@ Result<bool> Recorder::is_wanted_late(Round& round, const std::string& path) con
 }
 
 Status Recorder::accept_copies(Work& work) {
-  // A store of several files changes or replaces one that names the others. An upload only adds a file.
-  std::set<std::string> written_directories, with_new_files, with_removals;
   for (Copier::Copy& copy : work.copies) {
     work.began_ns = std::min(work.began_ns, copy.changed_ns);
     const bool is_spoiled = !parts_.changes.finish(copy.path);
@@ -140,26 +137,17 @@ Status Recorder::accept_copies(Work& work) {
       continue;
     }
     copier_.note_stored(copy.path);
-    if ((!copy.entry || copy.entry->kind == FileEntry::Kind::kFile) && !parts_.changes.is_log(copy.path)) {
-      const std::optional<FileEntry> stored = TRY(work.round.view(copy.path));
-      std::set<std::string>& directories = !stored ? with_new_files : copy.entry ? written_directories : with_removals;
-      if (stored != copy.entry) directories.insert(parent_path_of(copy.path));
-    }
     if (copy.is_news) TRY(work.round.stage(copy.path, copy.entry));
     copy.entry ? void(parts_.known[copy.path] = copy.known) : void(parts_.known.erase(copy.path));
   }
-  std::ranges::set_intersection(with_new_files, with_removals,
-                                std::inserter(written_directories, written_directories.end()));
   owe_other_names(work.copies);
   for (const Changes::Move& move : parts_.changes.take_moves()) {
-    if (TRY(work.round.view(move.to))) written_directories.insert(parent_path_of(move.to));
     TRY(work.round.stage_move(move));
     for (const std::string& path : reader_.presumed_files(INT64_MAX)) {
       if (is_at_or_below(path, move.from))
         parts_.changes.owe(move.to + path.substr(move.from.size()), {.must_read = true});
     }
   }
-  parts_.changes.refuse_if_beside_lack_of_room(written_directories);
   work.is_settled = is_settled(work.copies);
   work.copies.clear();
   return work.round.count_growth(bytes_max_);

@@ -76,8 +76,7 @@ class Recorder {
   Copier copier_{parts_, reader_, bytes_max_};
   Settling settling_;
   ArchiverWatch archiver_{parts_};
-  std::string unsettled_store_;   // of the last round, if that was late
-  bool has_lacked_room_ = false;  // the last round
+  std::string unsettled_store_;  // of the last round, if that was late
   int64_t next_round_ms_ = 0;
   int64_t next_look_ahead_ms_ = 0;
   std::string ahead_path_;  // what may_store_ahead() has found

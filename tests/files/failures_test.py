@@ -485,11 +485,24 @@ class FilesThatCannotBeCopied(FilesCase):
         self.started(self.both)
         self.assertEqual(self.post("mkdir store; echo > store/small"), 200)
         for script in ("truncate -s 2M store/large", "echo >> store/large", "mv store/large store/moved",
-                       "echo >> store/small", "ln store/moved ../link; echo >> store/moved", "echo >> ../link"):
+                       "echo >> store/small; echo >> store/moved", "ln store/moved ../link; echo >> store/moved",
+                       "echo >> ../link", "mv store/moved store/small", "mv store shelf"):
             self.assertEqual(self.post(script), 502, script)
             self.assert_goes_on("files.max-size")
-        self.assertEqual(self.post("echo 1 > store/upload"), 200)
-        self.assertEqual(self.post("mv store/upload store/small"), 502)
+
+    def test_changes_beside_one_are_confirmed_and_stored(self) -> None:
+        self.started(self.both)
+        self.assertEqual(self.post("echo 1 | tee changed replaced renamed old"), 200)
+        self.assertEqual(self.post("truncate -s 2M large"), 502)
+        for script in ("echo 2 >> changed", "echo 3 > new; mv new replaced", "echo 4 > stored", "mv stored renamed",
+                       "echo 5 > next; rm old"):
+            self.assertEqual(self.post(script), 200, script)
+        self.primary.kill()
+        self.succeeds(self.replica, "promote", "--force")
+        self.until_ready(self.replica)
+        names = "changed", "replaced", "renamed", "next", "old"
+        self.assertEqual([self.content(self.replica, name) for name in names],
+                         [b"1\n2\n", b"3\n", b"4\n", b"5\n", None])
 
     def test_a_write_in_a_directory_with_too_long_a_path_fails_its_response(self) -> None:
         self.started(self.both)

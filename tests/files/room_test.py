@@ -63,7 +63,7 @@ class Cluster(RoomCase):
         self.with_application(primary)
         self.started(nodes)
         self.assertEqual(self.post("mkdir up; head -c 20M /dev/urandom > ../new; mv ../new up/large"), 502)
-        self.assertEqual([self.post(script) for script in ("true", "echo > other")], [200, 200])
+        self.assertEqual([self.post(script) for script in ("echo > up/index", "echo >> up/index")], [200, 200])
         self.assert_refused(primary, "up/large")
         self.assertGreater(free_mb(primary), 25)
         primary.write("app.db", WAL, CREATE, insert(1))
