@@ -23,6 +23,8 @@ constexpr size_t kUploadWaitsMax = 16;
 // A wait for the backup gives its thread to the next one after this time, and is repeated.
 constexpr int64_t kUploadTurnMs = 500;
 constexpr std::chrono::milliseconds kUploadAgainAfter{20};
+// More than the renewals of the lease upload.
+constexpr uint64_t kProgressMinBytes = 64u << 10;
 
 int64_t monotonic_ms(Clock& clock) { return clock.monotonic_ns() / 1'000'000; }
 
@@ -277,19 +279,27 @@ void CommitGate::await(const Followers::Need& need, int64_t until_ms, Followers:
   ask_backup(need, env_.runtime.now(), [has_ended] { return has_ended->load(); });
 }
 
+// `sent_bytes`: what the backup has uploaded during the turns so far.
 void CommitGate::ask_backup(const Followers::Need& need, Runtime::TimePoint began,
-                            const std::function<bool()>& is_needless) {
+                            const std::function<bool()>& is_needless, uint64_t sent_bytes) {
   if (is_needless()) return;
   uploads_.post([=, this] {
     give_standby_head_start(began, is_needless);
     if (is_needless()) return;
+    const uint64_t before_bytes = env_.backup->status().uploaded_bytes;
     const Status uploaded = env_.backup->upload({{need.name, Position{Epoch(), need.txid, Checksum()}}},
                                                 {.timeout_ms = kUploadTurnMs, .is_cancelled = is_needless});
     // An upload that a stopping node abandons succeeds too.
     if (uploaded.ok() && env_.backup->stored_position(need.name).value_or(Position()).txid >= need.txid)
       followers_.backed_up(need.name, need.txid);
-    if (!is_needless()) env_.runtime.sleep_for(kUploadAgainAfter);
-    ask_backup(need, began, is_needless);
+    if (is_needless()) return;
+    env_.runtime.sleep_for(kUploadAgainAfter);
+    // A large record gets more time while it travels. Beyond the size of its log, the uploads are other databases'.
+    const uint64_t turn_bytes = env_.backup->status().uploaded_bytes - before_bytes;
+    const std::shared_ptr<Database> database = store_.find(need.name);
+    if (turn_bytes >= kProgressMinBytes && database && sent_bytes < database->info().log_bytes)
+      followers_.progressed(need.name, 0);
+    ask_backup(need, began, is_needless, sent_bytes + turn_bytes);
   });
 }
 

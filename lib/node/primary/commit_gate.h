@@ -135,7 +135,8 @@ class CommitGate {
   Status wait_connected(const Commit& commit);
   Status wait(const Commit& commit);
   void await(const Followers::Need& need, int64_t until_ms, Followers::Done done);
-  void ask_backup(const Followers::Need& need, Runtime::TimePoint began, const std::function<bool()>& is_needless);
+  void ask_backup(const Followers::Need& need, Runtime::TimePoint began, const std::function<bool()>& is_needless,
+                  uint64_t sent_bytes = 0);
   Result<bool> accept(const Commit& commit);
   Result<bool> finish(const Commit& commit, const Status& replicated);
 

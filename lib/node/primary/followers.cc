@@ -156,6 +156,9 @@ bool Followers::is_met(const Need& need) {
 
 bool Followers::is_met_locked(const Need& need) const {
   if (!need.durability.waits()) return true;
+  uint32_t count = 0;
+  for (const auto& [node, replica] : replicas_) count += has(node, need);
+  if (count < need.durability.replicas) return false;
   if (need.durability.level == Durability::Level::kAllVoters) {
     const auto stored = backed_up_.find(need.name);
     if (need.durability.or_standby && need.txid <= (stored == backed_up_.end() ? TxId() : stored->second)) return true;
@@ -165,9 +168,6 @@ bool Followers::is_met_locked(const Need& need) const {
     };
     return !all_voters_.empty() && std::ranges::all_of(all_voters_, vouches);
   }
-  uint32_t count = 0;
-  for (const auto& [node, replica] : replicas_) count += has(node, need);
-  if (count < need.durability.replicas) return false;
   if (need.durability.level == Durability::Level::kReplicas || PLANTED("minority-quorum")) return true;
   for (const Voters& voters : voters_) {
     // An empty set stands for the second copy that a lone voter lacks. The backup is such a copy.
