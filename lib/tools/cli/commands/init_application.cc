@@ -100,7 +100,8 @@ std::string survey_text(const Options& options, const DirectorySurvey& survey) {
   if (options.program.serve.choice.finds_by_use)
     ending +=
         "Databases are kept in WAL mode. If a static or pure Go program sets another journal_mode or exclusive\n"
-        "locking, it gets 'database is locked': list its file in serve.exclude before the first start.\n";
+        "locking, it gets 'database is locked': list its file in serve.exclude before the first start.\n"
+        "List a folder for copies from VACUUM INTO or .backup there too, or they become databases.\n";
   ending += "\n";
   if (survey.files == 0 && survey.databases.empty())
     return "Found nothing in " + printable(places) + " on this machine.\n" + ending;
