@@ -109,7 +109,7 @@ def depose_primaries(site, node, ending):
             behind = site.dice.sample(others, site.dice.choice([1, len(others)]))
             time.sleep(site.dice.uniform(0, 0.4))
             heal = cut_off(site, primary, behind)
-            if not last and site.durability != "quorum":  # so that the longest log is not the newest
+            if not last and not site.commit_confirms():  # so that the longest log is not the newest
                 writers.commit_in_burst(primary)
             time.sleep(site.dice.uniform(0.1, site.dice.choice([0.4, 2])))
             end(primary)

@@ -59,7 +59,7 @@ class Load:
             reads = re.findall(r"^read-(.*)\nconfirmed$", done.stdout, re.MULTILINE)
             print(f"  {node.name} has confirmed", len(reads), "reads")
             self.confirmed |= rows | {int(row) for read in reads for row in read.split(",")}
-        elif site.durability == "quorum":
+        elif site.commit_confirms():
             # No reader may see a commit that is lost later.
             self.confirmed |= rows | {int(word) for word in words if word.isdigit()}
         elif rows and site.durability != "async" and site.lease != "static" and status["role"] == "primary":

@@ -32,7 +32,7 @@ class Deployment:
 
     def __init__(self, top, story):
         self.top, self.durability, self.timeouts = top, story.durability, story.timeouts
-        self.groups_commits = story.at == "group"
+        self.at, self.groups_commits = story.at, story.at == "group"
         self.dice = random.Random(str(story))
         self.model = Model(len(story.nodes), self.protected_rows)
         self.nodes = [self.machine_type(top, f"node{number}", number, story.files).use(kind)
@@ -78,14 +78,14 @@ class Deployment:
         if self.documents:
             flags += ["-app-dir" if story.uploads == "shared" else "-files", self.nodes[0].files]
         configure_by_init(self.nodes, *flags, is_cluster=story.lease != "static" or len(self.nodes) > 1,
-                          has_command=story.durability not in ("async", "quorum"))
+                          has_command=story.durability != "async" and not self.commit_confirms())
         self.lease_from_init = self.nodes[0].config["lease"]
         may_use_raft = story.lease == "raft" or acts & {"change_lease", "form_raft_by_hand"}
         for node in self.nodes:
             if story.durability not in ("quorum", "response"):
                 node.configure(durability={"level": story.durability})
-            if self.groups_commits:
-                node.configure(durability={"at": "group"})
+            if story.at != "default":
+                node.configure(durability={"at": story.at})
             if story.lease != "raft" or len(self.nodes) < HOSTS_MIN:  # users write these by hand, and may name no id
                 node.config.pop("cluster", None)
             # With short timeouts raft gives a TLS handshake a second, which a slow machine can miss again and again.
@@ -285,10 +285,14 @@ class Deployment:
             self.check_restored(changes)
         return True
 
+    def commit_confirms(self):
+        """Whether a COMMIT that succeeds is confirmed, without `litefs sync`."""
+        return self.durability == "quorum" or self.at == "commit"
+
     def confirms(self, primary, rows):
         """Whether the durability level promises that the last commit stays."""
-        if self.durability in ("async", "quorum") or not primary.does("sync"):
-            return self.durability == "quorum"
+        if self.commit_confirms() or self.durability == "async" or not primary.does("sync"):
+            return self.commit_confirms()
         # A store that has lost objects since the last 'backup sync' is the one loss that the level allows.
         if self.durability == "backup" and self.model.stored:
             self.check_restored(rows)

@@ -216,7 +216,8 @@ class Machine(Node):
 
     def commits_wait(self):
         durability = self.config.get("durability", {})
-        return durability.get("level") == "quorum" and durability.get("at") != "response" and self.way == "serve"
+        at = durability.get("at", "commit" if durability.get("level") == "quorum" else "response")
+        return durability.get("level") != "async" and at != "response" and self.way == "serve"
 
     def preload(self):
         """What `litefs run` adds to an application's environment, where a writer cannot do without it."""

@@ -1,6 +1,6 @@
 """What the manual promises of each row. It knows rows and disks, and nothing of positions or checksums."""
 
-# With the last three, a write counts as acknowledged when `litefs sync` has confirmed it.
+# With the last three, unless at=commit, a write counts as acknowledged when `litefs sync` has confirmed it.
 DURABILITIES = ("async", "quorum", "response", "backup", "standby-or-backup")
 
 

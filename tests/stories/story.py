@@ -9,6 +9,7 @@ With files=chosen there, the nodes serve a directory of the application's. With 
 with uploads=shared that is the directory of the databases. With changes=on clients follow the feed of changed rows.
 With regions=on the nodes are in three regions, and read replicas come and go.
 With at=group the commits of vfs nodes wait for their quorum after they have released the write lock.
+With at=commit each COMMIT waits for the standby or the backup, which otherwise only `litefs sync` does.
 An act that is impossible in its state does nothing, so a story stays valid if any of its lines is left out.
 """
 
@@ -48,7 +49,7 @@ class Story(NamedTuple):
     uploads: str = "none"
     changes: str = "off"
     regions: str = "off"
-    at: str = "commit"
+    at: str = "default"
 
     def __str__(self):
         head = f"lease={self.lease} durability={self.durability} store={self.store} nodes={','.join(self.nodes)}"
@@ -58,7 +59,7 @@ class Story(NamedTuple):
         head += f" uploads={self.uploads}" * (self.uploads != "none")
         head += f" changes={self.changes}" * (self.changes != "off")
         head += f" regions={self.regions}" * (self.regions != "off")
-        head += f" at={self.at}" * (self.at != "commit")
+        head += f" at={self.at}" * (self.at != "default")
         return "\n".join([head, *map(" ".join, self.steps)])
 
 
@@ -69,12 +70,13 @@ def parse(text, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
     story = Story(keys.get("lease"), keys.get("durability"), keys.get("store"), tuple(keys.get("nodes", "").split(",")),
                   tuple(lines[1:]), keys.get("files", "own"), keys.get("writes", "refuse"),
                   keys.get("timeouts", "short"), keys.get("uploads", "none"), keys.get("changes", "off"),
-                  keys.get("regions", "off"), keys.get("at", "commit"))
+                  keys.get("regions", "off"), keys.get("at", "default"))
     for key, values, known in (("lease", [story.lease], leases), ("store", [story.store], stores),
                                ("durability", [story.durability], DURABILITIES), ("nodes", story.nodes, front_ends),
                                ("timeouts", [story.timeouts], TIMEOUTS), ("uploads", [story.uploads], UPLOADS),
                                ("changes", [story.changes], ("off", "on")),
-                               ("regions", [story.regions], ("off", "on")), ("at", [story.at], ("commit", "group"))):
+                               ("regions", [story.regions], ("off", "on")),
+                               ("at", [story.at], ("default", "commit", "group"))):
         if not set(values) <= set(known):
             raise ValueError(f"the first line needs {key}= with one of: {', '.join(known)}")
     if story.files != "own" and (story.files != "chosen" or set(story.nodes) != {"serve"}):
@@ -95,6 +97,8 @@ def parse(text, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS):
         raise ValueError("durability=standby-or-backup needs lease=bucket")
     if story.at == "group" and story.durability != "quorum":
         raise ValueError("at=group needs durability=quorum")
+    if story.at == "commit" and story.durability != "standby-or-backup":
+        raise ValueError("at=commit needs durability=standby-or-backup")
     if story.regions == "on" and not fits_regions(story):
         raise ValueError("regions=on needs short timeouts and an elected lease; with files=chosen not the bucket's")
     for name, *words in story.steps:
@@ -152,7 +156,8 @@ def draw(seed, leases=LEASES, stores=STORES, front_ends=FRONT_ENDS, with_files=F
     if lease == "bucket" and len(story.nodes) == 1 and durability != "async":  # a quorum needs two voters
         story = story._replace(durability="backup")
     elif (lease, durability) == ("bucket", "backup") and random.Random(f"standby {seed}").random() < 0.6:
-        story = story._replace(durability="standby-or-backup")
+        at = random.Random(f"at {seed}").choice(["default", "commit"])
+        story = story._replace(durability="standby-or-backup", at=at)
     story = story._replace(files="chosen" if kinds == ["serve"] and dice.random() < 0.5 else "own")
     if story.files == "own" and len(story.nodes) > 1 and dice.random() < 0.4:
         story = story._replace(writes="forward")

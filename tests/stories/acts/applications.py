@@ -46,10 +46,10 @@ def transfer(site):
     def attempt(node, row):
         done = node.query(".timeout 3000", "BEGIN IMMEDIATE", insert(row), f"INSERT INTO transfers VALUES({row})",
                           "UPDATE accounts SET balance = balance + id", "COMMIT")
-        return done is not None and (site.durability == "quorum" or node.status().get("role") == "replica") and row
+        return done is not None and (site.commit_confirms() or node.status().get("role") == "replica") and row
 
     # Where responses wait, only a forwarded commit does too. The role can move meanwhile, as to the home region.
-    unconfirmed = None if site.durability == "quorum" else site.until("there is a primary", site.primary)
+    unconfirmed = None if site.commit_confirms() else site.until("there is a primary", site.primary)
     with concurrent.futures.ThreadPoolExecutor(len(site.nodes) * 2) as pool:
         attempts = [pool.submit(attempt, node, site.model.new_row()) for node in site.nodes * 4]
         attempts[len(site.nodes)].result()

@@ -66,9 +66,9 @@ def commit(site, primary, healthy):
         return False
     if "replica-writes" not in primary.config:
         site.model.disks[primary.number] |= rows
-    if site.durability == "quorum":
+    if site.commit_confirms():
         site.model.replicated.add(row)
-    return site.durability in ("async", "quorum") or primary.does("sync")
+    return site.durability == "async" or site.commit_confirms() or primary.does("sync")
 
 
 def settled_primary(site):

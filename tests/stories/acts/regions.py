@@ -35,7 +35,7 @@ def write_on_read_replica(site, index):
         return
     if row not in rows:
         raise Violation("a writer reads its own write", f"{replica.name} lacks {row}")
-    if site.durability == "quorum":
+    if site.commit_confirms():
         site.model.replicated.add(row)
 
 
