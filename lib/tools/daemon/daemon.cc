@@ -1,6 +1,5 @@
 #include "tools/daemon/daemon.h"
 
-#include <malloc.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -43,7 +42,6 @@ constexpr std::chrono::milliseconds kDirectoryLookEvery{200};
 constexpr std::chrono::seconds kReadableMax{30};
 // How often a stop asks the proxy whether its requests have ended.
 constexpr std::chrono::milliseconds kProxyLookEvery{5};
-const std::atomic<std::chrono::milliseconds> kTrimEvery{std::chrono::seconds(30)};
 
 // Whether the node that has this data directory is past its start. Its sockets may be in another container.
 bool is_serving_elsewhere(const std::string& data_dir) {
@@ -83,19 +81,12 @@ void warn_of_nodes_files(const Log& log, const Options& options) {
       .kv("to_mend", "set user: " + std::to_string(top.value().uid) + ", or " + mend);
 }
 
-// Each term has threads of its own, and glibc keeps what those have freed in the middle of their heaps.
-void return_free_memory() {
-#ifdef __GLIBC__
-  malloc_trim(0);
-#endif
-}
-
-// Calls `tick` at intervals, on a thread of its own.
+// Wakes the main thread at intervals.
 class Ticker {
  public:
-  Ticker(const std::string& name, const std::atomic<std::chrono::milliseconds>& interval, std::function<void()> tick)
-      : thread_(system_runtime().start_thread(name, [this, &interval, tick = std::move(tick)] {
-          while (sleeps_through(interval)) tick();
+  Ticker(Signals& signals, const std::atomic<std::chrono::milliseconds>& interval)
+      : thread_(system_runtime().start_thread("directories", [this, &signals, &interval] {
+          while (sleeps_through(interval)) signals.wake();
         })) {}
   ~Ticker() {
     MutexLock lock(mutex_);
@@ -299,8 +290,7 @@ class Daemon {
     }
     std::optional<Ticker> ticker;
     if (serving().size() < nodes_.size() || std::ranges::any_of(nodes_, &DaemonNode::needs_looks))
-      ticker.emplace("directories", look_every_, [this] { signals_.wake(); });
-    const Ticker trimmer("heap", kTrimEvery, return_free_memory);
+      ticker.emplace(signals_, look_every_);
     Result<int> exit_code = supervise(supervision, signals_, log_);
     ticker.reset();
     TRY(start_last_nodes());
