@@ -10,11 +10,9 @@ if has_coordinators
     kwargs: stories_settings)
   test('stories-regions', python, args: [stories, '--with-regions', '--seeds', '1..3'], suite: 'slow',
     kwargs: stories_settings)
-  test('stories-more-regions', python, args: [stories, '--with-regions', '--seeds', '4..100'], suite: ['slow', 'full'],
-    kwargs: stories_settings)
-  test('stories-groups', python, args: [stories, '--with-groups', '--seeds', '1..30'], suite: ['slow', 'full'],
-    kwargs: stories_settings)
-  test('stories-more', python, args: [stories, '--seeds', '21..300'], suite: ['slow', 'full'], kwargs: stories_settings)
-  test('stories-more-files', python, args: [stories, '--with-files', '--seeds', '6..150'], suite: ['slow', 'full'],
-       kwargs: stories_settings)
+  more_stories = stories_settings + {'suite': ['slow', 'full'], 'timeout': 4 * test_seconds}
+  test('stories-more-regions', python, args: [stories, '--with-regions', '--seeds', '4..100'], kwargs: more_stories)
+  test('stories-groups', python, args: [stories, '--with-groups', '--seeds', '1..30'], kwargs: more_stories)
+  test('stories-more', python, args: [stories, '--seeds', '21..300'], kwargs: more_stories)
+  test('stories-more-files', python, args: [stories, '--with-files', '--seeds', '6..150'], kwargs: more_stories)
 endif
