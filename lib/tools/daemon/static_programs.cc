@@ -112,9 +112,11 @@ LibraryLack describe_library_lack(bool writes_need_it) {
   return {
       "it gets 'database is locked' if it asks for a rollback journal or exclusive locking, or reads before it writes "
       "while containers overlap. A database that it copies or replaces just after a close can lack commits or be "
-      "damaged. One that it removes leaves its -wal and -shm for two seconds",
+      "damaged, and one that it replaces while containers overlap can be set aside. One that it removes leaves its "
+      "-wal and -shm for two seconds",
       "keep it in WAL mode, give it a busy timeout and BEGIN IMMEDIATE, and let it run PRAGMA wal_checkpoint(TRUNCATE) "
-      "before such a close; or list that file in serve.exclude. If it migrates at its start, run 'litefs promote' just "
+      "before such a close; or list that file in serve.exclude. If it migrates or replaces it at its start, run "
+      "'litefs promote' just "
       "before it"};
 }
 
