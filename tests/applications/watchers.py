@@ -99,7 +99,8 @@ class Copies:
             with open(f"/proc/{pid}/status") as status:
                 has_dropped_root = "CapBnd:\t0000000000000000" in status.read()
             program = os.readlink(f"/proc/{pid}/exe").removesuffix(" (deleted)")
-            is_ours = program == os.path.realpath(LITEFS) or os.path.basename(program) == "setpriv"
+            # A standby has the loader list the application's libraries, which does not run it.
+            is_ours = program == os.path.realpath(LITEFS) or os.path.basename(program).startswith(("setpriv", "ld-"))
             if has_dropped_root and not is_ours and not is_halted(pid):
                 return node.name, pid, program
         return None
