@@ -35,7 +35,8 @@ bool holds_for_any(const DurabilityOptions& all, const Holds& holds) {
 Durability Durability::and_also(const Durability& other) const {
   if (!waits() || !other.waits()) return other.waits() ? other : *this;
   return {std::max(level, other.level), std::max(replicas, other.replicas), durable || other.durable,
-          std::max(timeout_ms, other.timeout_ms), falls_back && other.falls_back, in_backup || other.in_backup, or_standby || other.or_standby};
+          std::max(timeout_ms, other.timeout_ms), falls_back && other.falls_back,
+          in_backup || other.in_backup, or_standby || other.or_standby};
 }
 
 Status Durability::set(const std::string& key, const std::string& value) {
