@@ -291,8 +291,10 @@ class Refusing(DiskCase):
         primary, replica = nodes = self.cluster(2, start=False, data=QUICK)
         Disk(self, replica.data)
         self.begin(nodes)
-        # Unlike a mode, this attribute also stops writes to files that are open.
-        files = [*(replica.data / "meta").rglob("*"), *replica.mount.glob("app.db*"), replica.data]
+        # Unlike a mode, this attribute also stops writes to files that are open. The files that the node maps are
+        # left out: ext4 answers a store into one with SIGBUS, so no call would be refused.
+        files = [file for file in (*(replica.data / "meta").rglob("*"), *replica.mount.glob("app.db*"), replica.data)
+                 if file.name not in ("control", "sums", "app.db-shm")]
         command("chattr", "+i", *files)
         primary.write("app.db", insert(2))
         replica.until_logged("a database cannot take what comes")
