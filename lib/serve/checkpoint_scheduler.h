@@ -7,6 +7,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -17,8 +18,8 @@ namespace litefs {
 
 class CheckpointScheduler {
  public:
-  enum class Job { kCheckpoints, kBrakes };
-  CheckpointScheduler(Node& node, Job job);
+  // With `checkpoints`, which outlives it, this is the scheduler of the brakes.
+  explicit CheckpointScheduler(Node& node, CheckpointScheduler* checkpoints = nullptr);
   ~CheckpointScheduler() { stop(); }
   CheckpointScheduler(const CheckpointScheduler&) = delete;
   CheckpointScheduler& operator=(const CheckpointScheduler&) = delete;
@@ -32,15 +33,19 @@ class CheckpointScheduler {
   // Waits for the next database that is due. Empty: the scheduler stops.
   std::string take_due();
   void set_due(const std::string& name, Runtime::TimePoint due) REQUIRES(mutex_);
+  // When the database gets its next step, or now if it is in one. Nothing: after its next commit.
+  std::optional<Runtime::TimePoint> next_step(const std::string& name);
+  std::optional<Runtime::TimePoint> step(const std::string& name);
 
   Node& node_;
-  const Job job_;
+  CheckpointScheduler* const checkpoints_;
   Runtime& runtime_;
   RepeatLog repeats_;  // the thread's own
   Mutex mutex_;        // a leaf
   CondVar changed_;
   std::map<std::string, Runtime::TimePoint> due_ GUARDED_BY(mutex_);
   std::set<std::pair<Runtime::TimePoint, std::string>> queue_ GUARDED_BY(mutex_);  // the same, by time
+  std::string stepping_ GUARDED_BY(mutex_);
   bool is_stopping_ GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;
 };

@@ -21,8 +21,8 @@ PlainFrontEnd::PlainFrontEnd(Node& node)
     : node_(node),
       root_(databases_dir(node.options().data_dir) + "/"),
       status_files_(node),
-      checkpoints_(node, CheckpointScheduler::Job::kCheckpoints),
-      brakes_(node, CheckpointScheduler::Job::kBrakes),
+      checkpoints_(node),
+      brakes_(node, &checkpoints_),
       follower_(node, [this](const std::shared_ptr<Database>& database) { follow(database); }) {}
 
 Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {

@@ -1,4 +1,6 @@
 // A preloaded library that makes a disk slow: each sync waits while the file that LITEFS_HOLD_SYNCS names exists.
+// If that is a symbolic link, the hold begins at the first sync that finds its target empty. A file then replaces it.
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -6,9 +8,16 @@
 
 namespace {
 
+bool is_held(const char* hold) {
+  struct stat found {};
+  if (lstat(hold, &found) != 0) return false;
+  if (!S_ISLNK(found.st_mode)) return true;
+  return stat(hold, &found) == 0 && found.st_size == 0 && unlink(hold) == 0 && mknod(hold, S_IFREG | 0600, 0) == 0;
+}
+
 int sync_when_let(long call, int fd) {
   const char* const hold = std::getenv("LITEFS_HOLD_SYNCS");  // NOLINT(concurrency-mt-unsafe): nothing sets it
-  while (hold != nullptr && access(hold, F_OK) == 0) usleep(10'000);
+  while (hold != nullptr && is_held(hold)) usleep(10'000);
   return static_cast<int>(syscall(call, fd));
 }
 

@@ -45,6 +45,17 @@ class HeldSyncs(ServeCase):
 
     def test_writers_wait_without_an_error_until_the_wal_is_restarted(self):
         self.hold.touch()
+        self.check_brake()
+
+    def test_they_also_wait_if_the_held_sync_stops_the_capture(self):
+        """The node syncs the file under the capture mutex when it has emptied the WAL."""
+        reader = self.connection(self.primary, insert(2))
+        self.hold.symlink_to(self.wal)
+        reader.close()
+        until(lambda: not self.hold.is_symlink() and self.hold.exists())
+        self.check_brake()
+
+    def check_brake(self):
         writer = later(self.write)
         self.until_writer(writer, lambda: self.commits > 0 and self.is_braked())
         print(f"writers wait at {self.wal.stat().st_size / MB:.1f} MB, with a limit of 2 MB")

@@ -31,7 +31,7 @@ class Checkpointer {
   // Returns when a step that is under way has ended.
   void wait_for_step() { const MutexLock lock(mutex_); }
   // For another thread than that of step().
-  WalBrake& brake() { return brake_; }
+  Result<Pause> step_brake(bool is_checkpointed) { return brake_.step(known_pin(), is_checkpointed); }
 
   // Whether a connection is known to be open. Waits for no step and no capture.
   bool has_connections();

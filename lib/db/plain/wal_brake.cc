@@ -13,7 +13,8 @@ constexpr uint64_t kNextAllowanceParts = 16;
 
 }  // namespace
 
-Result<WalBrake::Pause> WalBrake::step(bool is_checkpointed) {
+Result<WalBrake::Pause> WalBrake::step(const std::shared_ptr<WalPin>& known, bool is_checkpointed) {
+  if (pin_.expired()) pin_ = known;
   if (pin_.expired() && is_checkpointed && !find_pin()) return Pause(kBusyPause);
   const std::shared_ptr<WalPin> pin = pin_.lock();
   if (!pin) return Pause();

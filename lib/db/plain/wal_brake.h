@@ -25,8 +25,8 @@ class WalBrake {
 
   // When the next step is due. Nothing: after the next commit.
   using Pause = std::optional<std::chrono::milliseconds>;
-  // Applies or releases the brake. `is_checkpointed`: the checkpointer gets steps, too.
-  Result<Pause> step(bool is_checkpointed);
+  // Applies or releases the brake. `known`: the checkpointer's pin, if any. `is_checkpointed`: it gets steps, too.
+  Result<Pause> step(const std::shared_ptr<WalPin>& known, bool is_checkpointed);
 
  private:
   static constexpr std::chrono::milliseconds kBusyPause{10};
