@@ -117,6 +117,8 @@ class Reads:
             browser = Browser()
             self.assertEqual(self.get(browser=browser, **query).node, self.primary.name, query)
             self.assertIn("__litefs", browser.cookies)
+            if "late" in query:  # the cookie has left with the head, before that change
+                self.until_everywhere(name, content)
             self.assertEqual(self.get(browser=browser, do=f"cat {name}").body.strip(), content or b"")
             self.until_everywhere(name, content)
             self.until_local()

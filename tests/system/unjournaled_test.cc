@@ -86,6 +86,7 @@ TEST_CASE("a database becomes smaller without a journal") {
   CAPTURE(mode);
   App app = pair.cluster.open(0, "made");
   app.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v); INSERT INTO t(v) VALUES(randomblob(900000)), ('kept')");
+  pair.cluster.reach(1, "made");
   CHECK(app.value("PRAGMA journal_mode=" + mode) == mode);
   app.sql("DELETE FROM t WHERE v <> 'kept'");
   app.sql("VACUUM");
@@ -94,6 +95,7 @@ TEST_CASE("a database becomes smaller without a journal") {
   App reader = pair.cluster.open(1, "made");
   while (std::stoi(reader.value("PRAGMA page_count")) >= 10 && !deadline.passed()) {
   }
+  CHECK(std::stoi(reader.value("PRAGMA page_count")) < 10);
   reader.close();
   app.close();
   pair.cluster.check_same("made");
