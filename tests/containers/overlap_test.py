@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import os
+import shlex
 import signal
 import sqlite3
 import subprocess
@@ -113,6 +114,32 @@ class Overlap(ContainerCase):
         new.words[4:] = [*BARE, "sqlite3", "-bail", new.file, ROWS]
         self.assertEqual(new.start(wait=False).end(), 0, new.log.read_text())
         self.assertEqual((new.logged("INFO primary"), old.status()["epoch"]), (0, epoch))
+
+    def alone(self, script):
+        """A container whose programs lack the library, and run only while it has the lease: `script`, then app.py."""
+        container = self.container()
+        litefs = container.program
+        container.words[4:] = [
+            "sh", "-c", f'{litefs} promote && exec {litefs} run -if-primary -- "$@"', "sh",
+            *BARE, "sh", "-c", f'cd {container.volume} && {script} && exec "$@"', "sh", *container.app()]
+        return container.run()
+
+    def test_programs_that_run_only_with_the_lease_need_no_library(self):
+        first = self.alone("true")
+        self.assertTrue(first.add(1))
+        second = self.alone(shlex.join(["sqlite3", "-bail", "app.db", "BEGIN", ROWS, insert(2), "COMMIT"]))
+        self.assertEqual((first.rows(), second.rows()), (None, [1, 2]))
+        first.stop()
+        built = self.top / "built.db"
+        subprocess.run(["sqlite3", built, CREATE, insert(7)], check=True)
+        third = self.alone(f"rm -f app.db-wal app.db-shm && mv {built} app.db")
+        self.assertTrue(third.add(8))
+        self.succeeds(third, "backup", "sync")
+        self.assertEqual((second.rows(), third.rows(), self.stored_rows()), (None, [7, 8], [7, 8]))
+        third.stop()  # the platform takes the deploy back
+        until(lambda: second.rows() == [2, 7, 8])  # its script has run again
+        self.alone("true").destroy()
+        until(lambda: second.add(9))
 
     def test_it_delays_a_steady_writer_and_fails_none_of_its_writes(self):
         old = self.serving()
