@@ -96,7 +96,7 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
 }
 
 void PlainFrontEnd::schedule_steps(const std::string& name) {
-  checkpoints_.schedule(name);
+  checkpoints_.schedule(name);  // first, as a brake stays awake only while a checkpoint is due
   brakes_.schedule(name);
 }
 

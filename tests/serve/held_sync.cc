@@ -4,7 +4,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <cstdio>
 #include <cstdlib>
+#include <string>
 
 namespace {
 
@@ -12,7 +14,9 @@ bool is_held(const char* hold) {
   struct stat found {};
   if (lstat(hold, &found) != 0) return false;
   if (!S_ISLNK(found.st_mode)) return true;
-  return stat(hold, &found) == 0 && found.st_size == 0 && unlink(hold) == 0 && mknod(hold, S_IFREG | 0600, 0) == 0;
+  if (stat(hold, &found) != 0 || found.st_size != 0) return false;
+  const std::string next = std::string(hold) + ".next";
+  return mknod(next.c_str(), S_IFREG | 0600, 0) != 0 || std::rename(next.c_str(), hold) == 0;
 }
 
 int sync_when_let(long call, int fd) {

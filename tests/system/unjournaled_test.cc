@@ -1,6 +1,7 @@
 // Writes without a rollback journal to a database that the mount passes through, where they are not seen and cannot be
 // refused.
 #include <signal.h>
+#include <unistd.h>
 
 #include "support/cpp/process.h"
 #include "support/cpp/system_test.h"
@@ -93,8 +94,7 @@ TEST_CASE("a database becomes smaller without a journal") {
   CHECK(std::stoi(app.value("PRAGMA page_count")) < 10);
   const Deadline deadline(wait_max());
   App reader = pair.cluster.open(1, "made");
-  while (std::stoi(reader.value("PRAGMA page_count")) >= 10 && !deadline.passed()) {
-  }
+  while (std::stoi(reader.value("PRAGMA page_count")) >= 10 && !deadline.passed()) usleep(1000);
   CHECK(std::stoi(reader.value("PRAGMA page_count")) < 10);
   reader.close();
   app.close();
