@@ -1,6 +1,6 @@
 """An application that knows nothing of litefs: app.py DATABASE PORT.
 
-    POST /NUMBER   inserts the row, on a connection that stays
+    POST /NUMBER   inserts the row, on a connection that stays; with READS_FIRST set, after a read in its transaction
     GET /          the rows, as JSON
 
 It migrates at its start, and ends its requests before it stops.
@@ -8,6 +8,7 @@ It migrates at its start, and ends its requests before it stops.
 
 import http.server
 import json
+import os
 import signal
 import sqlite3
 import sys
@@ -20,7 +21,9 @@ turn = threading.Lock()
 class Handler(http.server.BaseHTTPRequestHandler):
     def answer(self, statement, *values):
         try:
-            with turn:
+            with turn, database:
+                if values and "READS_FIRST" in os.environ:
+                    database.execute("BEGIN").execute("SELECT count(*) FROM t").fetchall()
                 status, body = 200, json.dumps([value for value, in database.execute(statement, values)])
         except sqlite3.Error as error:
             status, body = 500, str(error)

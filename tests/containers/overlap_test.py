@@ -115,6 +115,20 @@ class Overlap(ContainerCase):
         self.assertEqual(new.start(wait=False).end(), 0, new.log.read_text())
         self.assertEqual((new.logged("INFO primary"), old.status()["epoch"]), (0, epoch))
 
+    def reading_first(self):
+        """A container behind the proxy, whose application lacks the library and reads before it writes."""
+        container = self.configured(is_confirmed=True)
+        container.words[4:] = [*BARE, "READS_FIRST=1", *container.app()]
+        return container.run()
+
+    def test_behind_the_proxy_a_request_may_read_first_without_the_library(self):
+        old = self.reading_first()
+        self.assertTrue(old.add(0))
+        new = self.reading_first()
+        for row, container in enumerate([new, old] * 3, 1):
+            self.assertTrue(container.add(row), row)
+        self.assertEqual(old.rows(), list(range(7)))
+
     def alone(self, script):
         """A container whose programs lack the library, and run only while it has the lease: `script`, then app.py."""
         container = self.container()
@@ -132,7 +146,7 @@ class Overlap(ContainerCase):
         first.stop()
         built = self.top / "built.db"
         subprocess.run(["sqlite3", built, CREATE, insert(7)], check=True)
-        third = self.alone(f"rm -f app.db-wal app.db-shm && mv {built} app.db")
+        third = self.alone(f"if test -e {built}; then rm -f app.db-wal app.db-shm && mv {built} app.db; fi")
         self.assertTrue(third.add(8))
         self.succeeds(third, "backup", "sync")
         self.assertEqual((second.rows(), third.rows(), self.stored_rows()), (None, [7, 8], [7, 8]))

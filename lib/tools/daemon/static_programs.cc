@@ -115,8 +115,9 @@ LibraryLack describe_library_lack(bool writes_need_it) {
       "damaged, and one that it replaces while containers overlap can be set aside. One that it removes leaves its "
       "-wal and -shm for two seconds",
       "keep it in WAL mode, give it a busy timeout and BEGIN IMMEDIATE, and let it run PRAGMA wal_checkpoint(TRUNCATE) "
-      "before such a close; or list that file in serve.exclude. If containers overlap, start it by "
-      "'litefs promote && exec litefs run -if-primary -- PROGRAM', so that it runs in one of them at a time"};
+      "before such a close; or list that file in serve.exclude. If it migrates or replaces it at its start, run "
+      "'litefs promote' just before it. If you cannot change its transactions, put it behind the proxy, or run it in "
+      "one container at a time, by 'litefs promote' and then 'litefs run -if-primary'"};
 }
 
 std::string static_program_notice(const std::string& program, bool writes_need_library) {
