@@ -71,7 +71,7 @@ class MediaWiki(every_node.EveryNodeTrial):
 
 
 class Knex(every_node.EveryNodeTrial):
-    """The program of `samples`. All three copies migrate the empty cluster as they start."""
+    """The program of `samples`. All three copies run its migrations as they start."""
 
     title = "Knex"
     tool = ("npm", "npm", "--version")
