@@ -9,7 +9,7 @@ import sqlite3
 from restored import RESTORED, BootstrapCase, until_all_vote
 from support.backed_up import sync, sync_elected
 from support.case import main
-from support.cluster import primary_of, write
+from support.cluster import make_primary, primary_of, write
 from support.node import CREATE, ROWS, insert, state_of, until
 
 WAITS = "this empty node waits"
@@ -249,7 +249,7 @@ class StaticCluster(BootstrapCase):
 
 
 class ElectedCluster(BootstrapCase):
-    def lose_all_disks(self, nodes):
+    def lose_all_disks(self, nodes, last_primary=None):
         """The backup has the rows 1 and 2. Returns its epoch."""
         write(nodes, "app.db", CREATE, "DROP TABLE IF EXISTS noise", NOISE, insert(1))
         follower = next(node for node in nodes if node is not primary_of(nodes))
@@ -258,6 +258,8 @@ class ElectedCluster(BootstrapCase):
         follower.start().until_rows([1])
         self.assertNotIn(RESTORED, follower.log.read_text())
         until_all_vote(nodes)
+        if last_primary:
+            make_primary(last_primary)
         write(nodes, "app.db", insert(2))
         sync_elected(nodes)
         epoch = primary_of(nodes).status()["epoch"]
@@ -274,8 +276,9 @@ class ElectedCluster(BootstrapCase):
         self.assertLess(sum(node.json("/backup")["uploaded_bytes"] for node in nodes), 50_000)
 
     def test_raft_comes_back_one_after_the_other(self):
+        """The last primary's witness outlives it, and can reach the first two when they are empty."""
         nodes = self.cluster(3, "raft")
-        epoch = self.lose_all_disks(nodes)
+        epoch = self.lose_all_disks(nodes, nodes[2])
         until(nodes[0].start(wait=False).status)
         nodes[1].start()
         nodes[2].start()

@@ -305,6 +305,19 @@ TEST_CASE("a will passes the lease on at once and prefers a voter that answers")
   }
 }
 
+TEST_CASE("the will of a lost cluster keeps no majority of empty nodes from beginning") {
+  for (uint64_t seed = 0; seed < 10; ++seed) {
+    const PatientCluster lost(seed);
+    RaftSimulation world(seed + 100, 3);
+    for (const RaftPacket& packet : lost.first->raft->will()) {
+      Simulated& node = *std::ranges::find(world.nodes, packet.url, [](const Simulated& at) { return at.self.url; });
+      world.start(node);
+      REQUIRE(node.raft->receive(packet.bytes).ok());
+    }
+    CHECK(world.holder().holds);
+  }
+}
+
 TEST_CASE("a restart of the holder or of all nodes does not cost the timeout") {
   for (uint64_t seed = 0; seed < 50; ++seed) {
     PatientCluster world(seed);

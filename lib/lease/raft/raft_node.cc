@@ -136,7 +136,8 @@ Status RaftNode::receive(ByteView bytes) {
   if (message.type == RaftType::kHello || message.type == RaftType::kHere) message.from.claims = message.value;
   context_.now_ms = clock_.boottime_ms();
   context_.heard(from);
-  if (from.cluster != 0) knows_of_cluster_ = true;
+  // A will outlives its node, and perhaps all disks of its cluster. A leader that lives says hello next.
+  if (from.cluster != 0 && message.type != RaftType::kTakeOver) knows_of_cluster_ = true;
 
   // A sender that this node does not know may be of a later part of the log. It may lead and stand, but does not count.
   const RaftMember* member = core_.latest().with_id(from.id);
