@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "base/file_choice.h"
 #include "env/data_layout.h"
 #include "node/admin/local_requests.h"
 
