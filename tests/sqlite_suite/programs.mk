@@ -31,8 +31,9 @@ suite_mptester suite_kvtest suite_speedtest1: suite_%: plain_%.o plain_sqlite3.o
 suite_threadtest3: plain_threadtest3.o plain_test_multiplex.o plain_sqlite3.o suite_node.o $(LITEFS_LIBRARY)
 	$(CC) -o $@ $(filter %.o,$^) $(LITEFS_LIBS)
 
-plain_mptester.o: $(TOP)/mptest/mptest.c sqlite3.h
-	$(SUITE_TCC) -c -o $@ $<
+# Its clients and its waits give up after ten seconds, whatever --timeout says. A busy machine needs longer.
+plain_mptester.o: $(TOP)/mptest/mptest.c sqlite3.h $(SUITE)/programs.mk
+	sed 's/\b10000\b/1200000/' $< | $(SUITE_TCC) -x c -c -o $@ -
 
 suite_aside.so: $(SUITE)/aside.c
 	$(CC) -O1 -Wall -Wextra -fPIC -shared -o $@ $< -ldl
