@@ -74,9 +74,23 @@ Result<Checkpointer::Pause> Checkpointer::step() {
 std::shared_ptr<WalPin> Checkpointer::find_pin() {
   if (std::shared_ptr<WalPin> pin = known_pin()) return pin;
   CaptureLock lock(state_.mutex);
-  MutexLock known(pin_mutex_);
+  return note_pin();
+}
+
+std::shared_ptr<WalPin> Checkpointer::note_pin() {
+  MutexLock lock(pin_mutex_);
   pin_ = files_.pin;
   return files_.pin;
+}
+
+Result<Checkpointer::Pause> Checkpointer::step_brake(bool is_checkpointed) NO_THREAD_SAFETY_ANALYSIS {
+  std::shared_ptr<WalPin> pin = known_pin();
+  if (!pin && is_checkpointed) {
+    if (!state_.mutex.try_lock()) return Pause(kBusyPause);
+    pin = note_pin();
+    state_.mutex.unlock();
+  }
+  return pin ? brake_.step(*pin, is_checkpointed) : Pause();
 }
 
 std::shared_ptr<WalPin> Checkpointer::known_pin() {
@@ -335,8 +349,7 @@ Result<bool> Checkpointer::finish_close() {
   MutexLock lock(mutex_);
   {
     CaptureLock capture(state_.mutex);
-    MutexLock known(pin_mutex_);
-    pin_ = files_.pin;
+    note_pin();
   }
   const std::shared_ptr<WalPin> pin = known_pin();
   if (!pin) return true;

@@ -30,8 +30,8 @@ class Checkpointer {
   Result<Pause> step();
   // Returns when a step that is under way has ended.
   void wait_for_step() { const MutexLock lock(mutex_); }
-  // For another thread than that of step().
-  Result<Pause> step_brake(bool is_checkpointed) { return brake_.step(known_pin(), is_checkpointed); }
+  // For another thread than that of step(). Does not wait for the capture mutex.
+  Result<Pause> step_brake(bool is_checkpointed);
 
   // Whether a connection is known to be open. Waits for no step and no capture.
   bool has_connections();
@@ -53,6 +53,7 @@ class Checkpointer {
 
   std::shared_ptr<WalPin> find_pin() REQUIRES(mutex_);
   std::shared_ptr<WalPin> known_pin();
+  std::shared_ptr<WalPin> note_pin() REQUIRES(capture_mutex);
   Result<bool> finish_close_with(const std::shared_ptr<WalPin>& pin) REQUIRES(mutex_);
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
@@ -82,7 +83,7 @@ class Checkpointer {
   OpenFiles& files_;
   WalCapture& wal_;
   Applier& applier_;
-  WalBrake brake_{state_, files_};
+  WalBrake brake_{state_};
 
   // The WAL was last emptied for a close. So the applications have the library, and none closes without asking.
   bool are_closes_told_ GUARDED_BY(capture_mutex) = false;

@@ -13,15 +13,11 @@ constexpr uint64_t kNextAllowanceParts = 16;
 
 }  // namespace
 
-Result<WalBrake::Pause> WalBrake::step(const std::shared_ptr<WalPin>& known, bool is_checkpointed) {
-  if (pin_.expired()) pin_ = known;
-  if (pin_.expired() && is_checkpointed && !find_pin()) return Pause(kBusyPause);
-  const std::shared_ptr<WalPin> pin = pin_.lock();
-  if (!pin) return Pause();
-  const std::optional<WalProgress> progress = TRY(pin->index());
+Result<WalBrake::Pause> WalBrake::step(WalPin& pin, bool is_checkpointed) {
+  const std::optional<WalProgress> progress = TRY(pin.index());
   const bool is_needless = !is_checkpointed || (progress && progress->frames_left() == 0);
-  if (is_needless) TRY(pin->pause().release_brake());
-  const bool is_held = TRY(pin->pause().end_if_overdue());
+  if (is_needless) TRY(pin.pause().release_brake());
+  const bool is_held = TRY(pin.pause().end_if_overdue());
   if (is_held) return Pause(kBusyPause);
   if (is_needless) return Pause();
   const int64_t now_ns = state_.env.clock.monotonic_ns();
@@ -30,15 +26,7 @@ Result<WalBrake::Pause> WalBrake::step(const std::shared_ptr<WalPin>& known, boo
     changed_ns_ = now_ns;
   }
   if (now_ns - changed_ns_ >= kWrittenLatelyNs) return Pause(kQuietPause);
-  return brake_if_due(*pin, seen_);
-}
-
-// False: the capture mutex is taken.
-bool WalBrake::find_pin() NO_THREAD_SAFETY_ANALYSIS {
-  if (!state_.mutex.try_lock()) return false;
-  pin_ = files_.pin;
-  state_.mutex.unlock();
-  return true;
+  return brake_if_due(pin, seen_);
 }
 
 Result<WalBrake::Pause> WalBrake::brake_if_due(WalPin& pin, const WalIndexHeader& header) {

@@ -9,11 +9,9 @@
 #pragma once
 
 #include <chrono>
-#include <memory>
 #include <optional>
 
 #include "base/backoff.h"
-#include "db/files/open_files.h"
 #include "db/state/committed_state.h"
 #include "sqlite/wal_pin.h"
 
@@ -21,23 +19,20 @@ namespace litefs {
 
 class WalBrake {
  public:
-  WalBrake(CommittedState& state, OpenFiles& files) : state_(state), files_(files) {}
+  explicit WalBrake(CommittedState& state) : state_(state) {}
 
   // When the next step is due. Nothing: after the next commit.
   using Pause = std::optional<std::chrono::milliseconds>;
-  // Applies or releases the brake. `known`: the checkpointer's pin, if any. `is_checkpointed`: it gets steps, too.
-  Result<Pause> step(const std::shared_ptr<WalPin>& known, bool is_checkpointed);
+  // Applies or releases the brake. `is_checkpointed`: the checkpointer gets steps, too.
+  Result<Pause> step(WalPin& pin, bool is_checkpointed);
 
  private:
   static constexpr std::chrono::milliseconds kBusyPause{10};
   static constexpr std::chrono::milliseconds kQuietPause{250};
 
-  bool find_pin();
   Result<Pause> brake_if_due(WalPin& pin, const WalIndexHeader& header);
 
   CommittedState& state_;
-  OpenFiles& files_;
-  std::weak_ptr<WalPin> pin_;
   WalIndexHeader seen_;
   int64_t changed_ns_ = 0;
   uint64_t brake_at_bytes_ = 0;  // 0: this generation of the WAL has not been seen beyond the limit
