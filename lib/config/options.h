@@ -100,6 +100,7 @@ struct ServeOptions {
   bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
   bool preloads = false;                        // commits need the node, even if they wait for no replica
   bool offers_preload = true;                   // commands get the preloaded library also where they do not need it
+  bool may_trace = true;                        // as in tools/daemon/application_tracer.h
   uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
   // The application's own directory, to which DATA/db leads. Empty: the databases are in DATA/db itself.
   std::string dir{};

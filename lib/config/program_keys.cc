@@ -51,6 +51,7 @@ const std::vector<ProgramKeys::Key>& ProgramKeys::keys() {
       {"serve.databases", &ProgramKeys::set_patterns},
       {"serve.exclude", &ProgramKeys::set_patterns},
       {"serve.wait-for-predecessor", &ProgramKeys::set_switch},
+      {"serve.ptrace", &ProgramKeys::set_switch},
       {"serve.max-wal-size", &ProgramKeys::set_wal_limit},
       {"kubernetes.primary-service", &ProgramKeys::set_primary_service},
       {"kubernetes.account-dir", &ProgramKeys::set_account_dir},
@@ -80,6 +81,7 @@ Status ProgramKeys::set_switch(const std::string& key, const YamlNode& value) {
   if (key == "fuse.debug") options_.program.fuse_debug = on;
   if (key == "serve.switch-to-wal") options_.program.serve.switches_to_wal = on;
   if (key == "serve.wait-for-predecessor") options_.program.serve.waits_for_predecessor = on;
+  if (key == "serve.ptrace") options_.program.serve.may_trace = on;
   if (key == "log.timestamp") options_.log_timestamps = on;
   if (key == "log.debug") debug_ = on;
   if (key == "tracing.enabled") traces_ = on;

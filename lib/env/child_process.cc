@@ -32,6 +32,9 @@ namespace {
 constexpr int kLostStatus = -1;
 constexpr int kClosesMax = 65'536;  // with neither close_range() nor /proc
 constexpr std::chrono::milliseconds kChildLookEvery{50}, kCancelledChildMax{10'000}, kKilledChildMax{3000};
+// A stop of a traced process hides the ends behind it, until the tracer has taken it.
+constexpr int kTracedStopsMax = 20'000;
+constexpr timespec kTracedStopPause{.tv_sec = 0, .tv_nsec = 50'000};
 
 struct Children {
   Mutex mutex;  // a leaf. It guards the states too
@@ -147,14 +150,30 @@ Result<ChildProcess::Outcome> ChildProcess::run(const std::string& what, Program
 }
 
 void ChildProcess::reap_all() {
+  for (int stops = 0; stops < kTracedStopsMax;) {
+    siginfo_t event{};
+    if (waitid(P_ALL, 0, &event, WEXITED | WNOHANG | WNOWAIT) != 0 || event.si_pid == 0) return;
+    if (is_end(event)) {
+      reap(event.si_pid);
+    } else {
+      ++stops;
+      nanosleep(&kTracedStopPause, nullptr);
+    }
+  }
+}
+
+void ChildProcess::reap(pid_t pid) {
   Children& children = per_process<Children>();
   MutexLock lock(children.mutex);
   int status = 0;
-  for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-    for (const std::weak_ptr<State>& each : children.states) {
-      if (const auto state = each.lock(); state && state->pid.value_or(pid) == pid) state->ended.emplace(pid, status);
-    }
+  if (waitpid(pid, &status, WNOHANG | __WALL) != pid) return;
+  for (const std::weak_ptr<State>& each : children.states) {
+    if (const auto state = each.lock(); state && state->pid.value_or(pid) == pid) state->ended.emplace(pid, status);
   }
+}
+
+bool ChildProcess::is_end(const siginfo_t& event) {
+  return event.si_code == CLD_EXITED || event.si_code == CLD_KILLED || event.si_code == CLD_DUMPED;
 }
 
 std::vector<char*> ChildProcess::pointers_to(const std::vector<std::string>& words) {
@@ -218,11 +237,13 @@ bool ChildProcess::has_died_of(int signal) const {
 
 std::optional<int> ChildProcess::wait(std::chrono::milliseconds time_max) const {
   for (const auto begun = std::chrono::steady_clock::now(); state_ && !exit_code(); poll(nullptr, 0, 1)) {
-    siginfo_t unused;
-    if (time_max == kForEver) waitid(P_PID, static_cast<id_t>(pid()), &unused, WEXITED | WNOWAIT | __WALL);
+    siginfo_t event{};
+    const int flags = WEXITED | WNOWAIT | __WALL | (time_max == kForEver ? 0 : WNOHANG);
+    const bool is_over = waitid(P_PID, static_cast<id_t>(pid()), &event, flags) != 0 ? errno != EINTR : is_end(event);
     MutexLock lock(per_process<Children>().mutex);
     int status = kLostStatus;
-    if (state_->ended.empty() && waitpid(pid(), &status, WNOHANG | __WALL) != 0) state_->ended[pid()] = status;
+    if (is_over && state_->ended.empty() && waitpid(pid(), &status, WNOHANG | __WALL) != 0)
+      state_->ended[pid()] = status;
     if (!state_->ended.empty() || time_since(begun) >= time_max) break;
   }
   return exit_code();

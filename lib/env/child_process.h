@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include <chrono>
+#include <csignal>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -53,6 +54,11 @@ class ChildProcess {
   // It sends none at its end, and reap_all() does not see it.
   static Result<ChildProcess> clone(const std::string& what, int flags, const std::function<void()>& body);
   static void reap_all();
+  // The same for one process, which must have ended.
+  static void reap(pid_t pid);
+  // Whether waitid() has told of an end. Whatever its flags are, it also tells of each stop of a process that a thread
+  // of this one traces, and only that thread may take those.
+  static bool is_end(const siginfo_t& event);
   // For execve(). The words must outlive the result.
   static std::vector<char*> pointers_to(const std::vector<std::string>& words);
 

@@ -235,7 +235,7 @@ void tell_node_of_write(const char* socket_path, const char* path) {
   syscall(SYS_close, socket);
 }
 
-CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) {
+CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request, const std::atomic<bool>* gives_up) {
   ServedFile place;
   const Served served = find_node(fd, suffix, place);
   if (served == Served::kUnknown)
@@ -258,6 +258,7 @@ CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request) 
     if (asked == Asked::kUnreachable) explain_refusal(fd, reason_of(error));
     // The own node is waited for while it is away, as in a deploy on a shared volume.
     if (asked == Asked::kUnreachable || (asked == Asked::kNodeAway && !place.is_linked)) return {};
+    if (gives_up && *gives_up) return {};
     if (boottime_ms() >= until_ms) break;
     const timespec pause{.tv_sec = 0, .tv_nsec = kAskAgainNs};
     syscall(SYS_nanosleep, &pause, nullptr);

@@ -1,14 +1,17 @@
 // Asks the node that serves a file (protocol.h). Thread rule: any thread, also after fork().
 #pragma once
 
+#include <atomic>
+
 #include "preload/protocol.h"
 
 namespace litefs {
 
 // `suffix`: what follows the database's name in the name of the file that `fd` has open. Waits for as long as the node
 // takes. A node that is not there, or hangs up, has refused. If the process itself is the cause, as after a chroot(),
-// that is explained.
-CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request);
+// that is explained. `gives_up`: if it becomes true, the node is not asked again.
+CommitAnswer ask_node(int fd, const char* suffix, const CommitRequest& request,
+                      const std::atomic<bool>* gives_up = nullptr);
 // Waits until the node has finished the close of this database, but not for a node that is away or stalled.
 void tell_node_of_close(int fd);
 // Tells the node that its WAL_WRITE in this wal-index is in a writer's way. True: the lock is worth another try.

@@ -211,6 +211,8 @@ void set_own_node(const char* data_dir) {
   keep(target, own.db_link);
 }
 
+void set_own_nodes(const char* data_dirs) { own.all_data_dirs = lasting_copy(data_dirs); }
+
 void find_own_node(const char* library) {
   const char* const optional = getenv(kOptionalVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
   own.is_optional = optional && optional[0] == '1';
@@ -219,7 +221,7 @@ void find_own_node(const char* library) {
   for (int64_t& ms = own.reads_ask_until_ms = 0; digit && *digit >= '0' && *digit <= '9' && ms < INT64_MAX / kBase;)
     ms = ms * kBase + (*digit++ - '0');
   // NOLINTNEXTLINE(concurrency-mt-unsafe): see the thread rule
-  if (const char* const all = getenv(kDataDirsVariable); all && all[0] == '/') own.all_data_dirs = lasting_copy(all);
+  if (const char* const all = getenv(kDataDirsVariable); all && all[0] == '/') set_own_nodes(all);
   const char* const named = getenv(kDataDirVariable);  // NOLINT(concurrency-mt-unsafe): see the thread rule
   if (named && named[0] == '/') return set_own_node(named);
   const char* const slash = library ? strrchr(library, '/') : nullptr;

@@ -25,6 +25,8 @@ struct ServedFile {
 
 // Names the data directory of the process's own node. Not beside other threads.
 void set_own_node(const char* data_dir);
+// The same for a process with a node for each store. `data_dirs`: as in kDataDirsVariable.
+void set_own_nodes(const char* data_dirs);
 // Takes it from kDataDirVariable, or else from the place of the library's file. `library` may be null.
 void find_own_node(const char* library);
 

@@ -45,6 +45,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   services->runtime_ = secure_runtime(environment.runtime, *services->security_);
   NodeEnvironment secured{environment.files,   environment.clock,        environment.random, *services->runtime_, log,
                           environment.metrics, services->security_.get()};
+  secured.before_demotion = environment.before_demotion;
   secured.witness = environment.witness;
   secured.keeper = environment.keeper;
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};

@@ -33,7 +33,8 @@ std::string defaulted_fields(const Options& options) {
   const ProgramOptions& program = options.program;
   add(program.exit_on_error, program.skip_sync, program.fuse_debug, program.fuse_passthrough, program.log_json,
       program.trace_bytes_max, program.trace_files_max, program.serve.switches_to_wal, program.serve.preloads,
-      program.serve.wal_bytes_max, program.serve.waits_for_predecessor, program.files.pause_max_ms);
+      program.serve.wal_bytes_max, program.serve.waits_for_predecessor, program.files.pause_max_ms,
+      program.serve.may_trace);
   const ProxyOptions& proxy = options.proxy;
   add(proxy.connections_max, proxy.standby, proxy.fly_replay, proxy.debug, proxy.primary_wait_ms,
       proxy.position_wait_ms, proxy.target_wait_ms, proxy.lag_max_ms, proxy.read_ms, proxy.read_header_ms,

@@ -30,8 +30,8 @@ struct NodeEnvironment {
   Runtime& runtime;
   Log log;
   NodeMetrics& metrics;
-  Security* security = nullptr;  // set by NodeServices, along with a runtime whose loops use it
-  BackupControl* backup = nullptr;  // set by NodeServices if backup.url is
+  Security* security = nullptr;           // set by NodeServices, along with a runtime whose loops use it
+  BackupControl* backup = nullptr;        // set by NodeServices if backup.url is
   RequestGate* proxied_writes = nullptr;  // set by NodeServices
   BucketControl* bucket = nullptr;        // set by NodeServices if the lease is there
   // Set by NodeServices if backup.url is. For a candidate with another lease.
@@ -39,6 +39,9 @@ struct NodeEnvironment {
   DeathWitness* witness = nullptr;  // set by the program; a library has none
   FilesControl* keeper = nullptr;   // set by the program if files.dir is
   FeedControl* feeds = nullptr;     // set by NodeServices if changes.databases is
+  // Set by the program. A handoff calls it when the node takes no more writes, and has no writer's lock yet. It may
+  // wait.
+  std::function<void()> before_demotion{};
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

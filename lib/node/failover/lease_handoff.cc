@@ -51,6 +51,7 @@ Status LeaseHandoff::run(const std::string& name, int64_t max_ms) {
   };
   if (!term_->run(pause)) return term_is_over();
   TRY(may_pause);
+  if (parts_.env.before_demotion) parts_.env.before_demotion();
   const Status paused = jobs_.align_for(max_ms);
   const Result<LeasePeer> successor =
       paused.ok() ? find_successor(name, max_ms)

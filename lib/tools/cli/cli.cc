@@ -8,16 +8,17 @@
 #include <vector>
 
 #include "files/keeper_process.h"
+#include "operations/kept/job.h"
+#include "operations/program/import_lock.h"
 #include "tools/cli/cli_call.h"
 #include "tools/cli/cli_help.h"
 #include "tools/cli/store_choice.h"
 #include "tools/client/terminal.h"
+#include "tools/daemon/application_tracer.h"
 #include "tools/daemon/guard.h"
+#include "tools/daemon/job_process.h"
 #include "tools/daemon/node_application.h"
 #include "tools/daemon/witness_process.h"
-#include "operations/program/import_lock.h"
-#include "tools/daemon/job_process.h"
-#include "operations/kept/job.h"
 
 namespace litefs {
 namespace {
@@ -68,6 +69,7 @@ int run_command_line(int argc, const char* const* argv, const CliStreams& stream
   std::string name = argv[1];
   if (name == kGuardWord) return run_guard_of_node({argv + 2, argv + argc}, streams.err);
   if (name == kKeeperWord) return run_keeper_of_node(streams.err);
+  if (name == kTracedWord && argc > 2) return run_when_traced(argv + 2, streams.err);
   if (name == kJobWord) return run_job_of_node(streams);
   if (name == kWitnessWord) return run_witness_of_node(streams.err);
   // The usual ways to ask, which are flags elsewhere.

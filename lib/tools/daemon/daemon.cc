@@ -283,11 +283,12 @@ class Daemon {
     }
     for (DaemonNode& node : nodes_) TRY(node.check_changes_stay());
     if (config_.is_once()) return 0;
-    if (reads_ask) {
-      const int64_t now_ms = serving().front()->node().environment().clock.boottime_ms();
-      supervision.child.variables.push_back(std::string(kReadsAskVariable) + "=" +
-                                            std::to_string(now_ms + StartingApplication::kReadsAskMs));
-    }
+    const int64_t reads_ask_until_ms = reads_ask ? system_clock()->boottime_ms() + StartingApplication::kReadsAskMs : 0;
+    if (reads_ask)
+      supervision.child.variables.push_back(kReadsAskVariable + ("=" + std::to_string(reads_ask_until_ms)));
+    std::vector<Options> of_nodes;
+    for (const DaemonNode& node : nodes_) of_nodes.push_back(node.options());
+    parts_.of_nodes.tracer.start(options_.exec, of_nodes, reads_ask_until_ms);
     std::optional<Ticker> ticker;
     if (serving().size() < nodes_.size() || std::ranges::any_of(nodes_, &DaemonNode::needs_looks))
       ticker.emplace(signals_, look_every_);
@@ -320,7 +321,8 @@ class Daemon {
                             .child = {.directory = parts_.of_nodes.working_directory,
                                       .descriptors = parts_.descriptors,
                                       .variables = variables_,
-                                      .output = parts_.output}};
+                                      .output = parts_.output,
+                                      .tracer = &parts_.of_nodes.tracer}};
     if (nodes_.size() > 1) supervision.child.variables.push_back(data_dirs_variable(config_.of_stores()));
     const std::string& chosen = options_.program.serve.dir;
     const std::string databases = !options_.fuse_dir.empty() ? options_.fuse_dir
@@ -430,7 +432,8 @@ Result<int> run_daemon(RunningConfig& config, Signals& signals, std::unique_ptr<
   const std::unique_ptr<OutputRelay> output = runs_commands ? OutputRelay::start() : nullptr;
   const std::unique_ptr<WitnessLink> witness = fork_witness(options, config.log());
   Heartbeat heartbeat(options.backup, config.log());
-  return Daemon({{config, signals, witness.get(), heartbeat, predecessor_max, working_directory},
+  ApplicationTracer tracer(config.log());
+  return Daemon({{config, signals, witness.get(), heartbeat, tracer, predecessor_max, working_directory},
                  privileges,
                  descriptors,
                  output.get()})

@@ -45,6 +45,7 @@ DaemonNode::DaemonNode(const Parts& parts, PlannedNode plan, std::unique_ptr<Dae
       front_end_(std::move(front_end)) {
   if (front_end_->shows_real_files()) databases_.admit = admit_companion;
   env_.witness = parts_.witness;
+  env_.before_demotion = [&tracer = parts_.tracer] { tracer.settle(); };
   directory_.emplace(*files_, options_);
 }
 
@@ -124,6 +125,7 @@ Status DaemonNode::start_in_directory(const Start& how) {
   TRY(services_->serve());
   is_serving_ = true;
   parts_.heartbeat.add(node);
+  parts_.tracer.add(node);
   watch_coverage();
   if (InstallationWatch::is_needed(options_)) installation_.emplace(node, parts_.working_directory);
   if (StrayCommits::is_needed(options_)) stray_commits_.emplace(node);
@@ -221,6 +223,7 @@ void DaemonNode::stop() {
   coverage_.reset();
   installation_.reset();
   parts_.heartbeat.remove(services_->node());
+  parts_.tracer.remove(services_->node());
   services_->stop();
   services_->node().set_front_end(nullptr);
   services_->close_proxy();  // after the handoff, so that requests which have waited go to the next primary

@@ -15,6 +15,7 @@
 #include "env/beneath.h"
 #include "operations/program/stray_commits.h"
 #include "services/node_services.h"
+#include "tools/daemon/application_tracer.h"
 #include "tools/daemon/chosen_directory.h"
 #include "tools/daemon/coverage_watch.h"
 #include "tools/daemon/daemon.h"
@@ -36,6 +37,7 @@ class DaemonNode {
     Signals& signals;
     DeathWitness* witness;
     Heartbeat& heartbeat;
+    ApplicationTracer& tracer;
     std::chrono::milliseconds predecessor_max;
     const std::string& working_directory;  // named_working_directory()
   };

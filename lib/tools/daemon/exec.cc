@@ -16,6 +16,7 @@
 #include "env/child_process.h"
 #include "env/descriptor.h"
 #include "env/file.h"
+#include "tools/daemon/application_tracer.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/process_tree.h"
 #include "tools/daemon/service_manager.h"
@@ -49,6 +50,7 @@ struct ChildStart {
   int cgroup;
   std::array<int, 2> streams;  // as OutputRelay::streams()
   const std::string& directory;
+  bool awaits_tracer;  // by kTracedWord
 
   int run() const {
     if (const int failed = group.enter()) return failed;
@@ -59,9 +61,10 @@ struct ChildStart {
     for (int signal : {SIGPIPE, SIGCHLD, SIGTERM, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2}) {
       if (sigaction(signal, &defaults, nullptr) != 0) return errno;
     }
-    sigset_t none;
-    sigemptyset(&none);
-    if (sigprocmask(SIG_SETMASK, &none, nullptr) != 0) return errno;
+    sigset_t blocked;
+    sigemptyset(&blocked);
+    if (awaits_tracer) sigaddset(&blocked, SIGCONT);
+    if (sigprocmask(SIG_SETMASK, &blocked, nullptr) != 0) return errno;
     if (streams[0] >= 0 && dup2(streams[0], STDOUT_FILENO) < 0) return errno;
     if (streams[1] >= 0 && dup2(streams[1], STDERR_FILENO) < 0) return errno;
     // All of ours are close-on-exec; this is for those of libraries. An application that kept the FUSE device
@@ -87,10 +90,11 @@ class CommandProcess : public ChildProcess {
 };
 
 // Searches PATH for argv[0]. kNotFound, kReadOnly (no permission) or kIo when it cannot be run.
-Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::string>& argv,
-                                                      const ChildSettings& settings) {
+Result<std::unique_ptr<CommandProcess>> start_command(std::vector<std::string> argv, const ChildSettings& settings) {
   CHECK(!argv.empty());
   const std::string what = "exec: run '" + argv[0] + "'";
+  const bool awaits_tracer = settings.tracer && settings.tracer->traces_start() && names_program(argv[0]);
+  if (awaits_tracer) argv.insert(argv.begin(), {"/proc/self/exe", kTracedWord});
   std::vector<std::string> variables = settings.variables;
   for (char** entry = environ; *entry; ++entry) {
     const auto replaces = [&](const std::string& variable) {
@@ -109,7 +113,8 @@ Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::str
                          settings.descriptors ? &*settings.descriptors : nullptr,
                          settings.cgroup,
                          settings.output ? settings.output->streams() : std::array{-1, -1},
-                         settings.directory};
+                         settings.directory,
+                         awaits_tracer};
   const ChildProcess child = TRY(ChildProcess::fork(what, [&] {
     const int failed = start.run();
     _exit(write(to.get(), &failed, sizeof failed) == sizeof failed ? 127 : 126);
@@ -118,14 +123,14 @@ Result<std::unique_ptr<CommandProcess>> start_command(const std::vector<std::str
   to.reset();
   int error = 0;
   const ssize_t size = TEMP_FAILURE_RETRY(read(from.get(), &error, sizeof error));
-  if (size == 0) return std::make_unique<CommandProcess>(child, std::move(group));
+  if (size == 0) {
+    if (settings.tracer) awaits_tracer ? settings.tracer->release_start(child) : settings.tracer->settle();
+    return std::make_unique<CommandProcess>(child, std::move(group));
+  }
   if (size < 0) error = errno;
   child.wait(ChildProcess::kForEver);
   return errno_error(error, what);
 }
-
-// As in a shell.
-constexpr int kNotStartedCode = 127;
 
 bool is_restarted(const ExecCommand& command, int code) {
   return command.restart == ExecRestart::kAlways || (command.restart == ExecRestart::kOnFailure && code != 0) ||

@@ -24,6 +24,11 @@
 
 namespace litefs {
 
+class ApplicationTracer;
+
+// As in a shell.
+inline constexpr int kNotStartedCode = 127;
+
 // Whether execvp() would find a file by this word.
 bool names_program(const std::string& word);
 
@@ -34,6 +39,7 @@ struct ChildSettings {
   bool is_guarded = false;               // see ProcessGroup::create()
   int cgroup = -1;                       // see ApplicationCgroup::entrance()
   const OutputRelay* output = nullptr;   // takes its standard output and error
+  ApplicationTracer* tracer = nullptr;
 };
 
 struct Supervision {

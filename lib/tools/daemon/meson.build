@@ -1,5 +1,6 @@
 tools_sources += files(
   'application_cgroup.cc',
+  'application_tracer.cc',
   'archive_place.cc',
   'backstop.cc',
   'chosen_directory.cc',
@@ -39,8 +40,10 @@ tools_sources += files(
   'standby_client.cc',
   'static_programs.cc',
   'store_nodes.cc',
+  'syscall_tracer.cc',
   'taken_files.cc',
   'trace_file.cc',
+  'traced_writes.cc',
   'watchdog.cc',
   'will_executor.cc',
   'witness_process.cc',

@@ -139,10 +139,14 @@ Result<std::vector<std::string>> preload_variables_or_warn(const std::string& da
   return std::vector<std::string>();
 }
 
-std::string data_dirs_variable(const std::vector<Options>& nodes) {
+std::string list_of_data_dirs(const std::vector<Options>& nodes) {
   std::string list;
   for (const Options& node : nodes) list += (list.empty() ? "" : ":") + node.data_dir;
-  return kDataDirsVariable + ("=" + list);
+  return list;
+}
+
+std::string data_dirs_variable(const std::vector<Options>& nodes) {
+  return kDataDirsVariable + ("=" + list_of_data_dirs(nodes));
 }
 
 }  // namespace litefs

@@ -31,5 +31,7 @@ Result<std::vector<std::string>> preload_variables_or_warn(const std::string& da
                                                            const Log& log);
 // One more of them, for a node for each store.
 std::string data_dirs_variable(const std::vector<Options>& nodes);
+// That variable's value.
+std::string list_of_data_dirs(const std::vector<Options>& nodes);
 
 }  // namespace litefs

@@ -110,14 +110,13 @@ LibraryLack describe_library_lack(bool writes_need_it) {
             "use 'durability.at: response' on the primary, a mount, or a dynamic build (in Go, a driver with cgo)"};
   }
   return {
-      "it gets 'database is locked' if it asks for a rollback journal or exclusive locking, or reads before it writes "
-      "while containers overlap. A database that it copies or replaces just after a close can lack commits or be "
-      "damaged, and one that it replaces while containers overlap can be set aside. One that it removes leaves its "
-      "-wal and -shm for two seconds",
+      "it gets 'database is locked' if it asks for a rollback journal or exclusive locking. A database that it copies "
+      "or replaces just after a close can lack commits or be damaged. One that it removes leaves its -wal and -shm for "
+      "two seconds. Unless the node can trace it, " +
+          std::string(kUntracedText),
       "keep it in WAL mode, give it a busy timeout and BEGIN IMMEDIATE, and let it run PRAGMA wal_checkpoint(TRUNCATE) "
-      "before such a close; or list that file in serve.exclude. If it migrates or replaces it at its start, run "
-      "'litefs promote' just before it. If you cannot change its transactions, put it behind the proxy, or run it in "
-      "one container at a time, by 'litefs promote' and then 'litefs run -if-primary'"};
+      "before such a close; or list that file in serve.exclude. Where ptrace is denied, " +
+          std::string(kUntracedRemedy)};
 }
 
 std::string static_program_notice(const std::string& program, bool writes_need_library) {

@@ -25,6 +25,15 @@ LibraryLack describe_library_lack(bool writes_need_it);
 // All that in one text, for a program that find_static_programs() has found.
 std::string static_program_notice(const std::string& program, bool writes_need_library);
 
+// What a static program has to expect where application_tracer.h cannot help it.
+inline constexpr const char* kUntracedText =
+    "in a container without the lease it gets 'database is locked' if it reads before it writes, and a file that it "
+    "puts in its database's place is set aside";
+inline constexpr const char* kUntracedRemedy =
+    "run 'litefs promote' just before it, and put it behind the proxy; or run it in one container at a time, by "
+    "'litefs "
+    "promote' and then 'litefs run -if-primary'";
+
 // What any program without the library has to expect, such as a script that ends before the node can see it.
 inline constexpr const char* kUnseenCloseText =
     "just after a close by a program that lacks the preloaded library, a copy of the database can lack commits, and a "

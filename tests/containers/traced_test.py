@@ -1,0 +1,209 @@
+"""A static program in containers that overlap. The nodes are root's, without CAP_SYS_PTRACE, as under Docker."""
+
+import functools
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+
+from container import ContainerCase, Writers
+from support import sandbox
+from support.case import main
+from support.node import CREATE, LITEFS, insert, until
+
+UNTRACED = "cannot be traced"
+
+
+@functools.cache
+def static_app():
+    directory = Path(tempfile.mkdtemp())
+    directory.chmod(0o755)
+    source = Path(__file__).with_name("static_app.c")
+    sandbox.command("cc", "-static", "-pthread", "-o", directory / "app", source, "-lsqlite3", "-lm")
+    return directory / "app"
+
+
+def status_of(pid, field):
+    return re.search(rf"^{field}:\s*(\S+)", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)[1]
+
+
+def pid_of(container):
+    return int(re.search(r"exec started.* pid=(\d+)", container.log.read_text())[1])
+
+
+def is_traced(container):
+    return status_of(pid_of(container), "TracerPid") != "0"
+
+
+class Traced(ContainerCase):
+    def static(self, *steps, serves=True, before=(), **sections):
+        """A container that is not started yet. `before`: the words before the program's."""
+        container = self.configured(**sections) if sections else self.container()
+        container.prefix = ["setpriv", "--bounding-set=-sys_ptrace"]
+        container.words[4:] = [*before, static_app(), container.file, container.app_port if serves else 0, *steps]
+        return container
+
+    def ends(self, container, code=0):
+        self.assertEqual(container.start(wait=False).end(), code, container.log.read_text())
+        return container
+
+    def waiting(self):
+        container = self.container()
+        container.words[3:] = []
+        until(container.start(wait=False).is_ready)
+        return container
+
+    def overtaken(self, **options):
+        """A container with the row 1, and another that has taken the lease from it."""
+        old = self.static("/1", **options).run()
+        self.succeeds(old, "backup", "sync")
+        new = self.waiting()
+        self.succeeds(new, "promote")
+        return old, new
+
+    def built(self, row):
+        file = self.top / f"built{row}.db"
+        subprocess.run(["sqlite3", file, CREATE, insert(row)], check=True)
+        return file
+
+    def test_a_migration_at_the_start_may_read_first(self):
+        old = self.static("/1", backup={"interval": "1h"}).run()
+        for row, before in (2, []), (4, ["sh", "-c", '"$@"; exit $?', "sh"]):
+            self.succeeds(old, "backup", "sync")
+            self.assertTrue(old.add(row))
+            self.ends(self.static(f"/{row + 1}", serves=False, before=before))
+            until(lambda: old.rows() == list(range(1, row + 2)))
+        self.assertEqual(old.lost(), [])
+
+    def test_a_request_may_read_first_in_the_container_without_the_lease(self):
+        old, new = self.overtaken()
+        for row in 2, 3, 4:
+            self.assertTrue(old.add(row), row)
+            self.succeeds(new, "promote")
+        self.assertEqual(self.stored_rows(), [1, 2, 3, 4])
+
+    def test_no_handoff_fails_a_steady_writer(self):
+        old, new = self.overtaken()
+        writers = Writers(lambda: old)
+        for _ in range(5):
+            writers.until_more()
+            self.succeeds(new, "promote")
+        writers.until_more()
+        self.assertEqual((writers.stop() | {1}, writers.failed), (set(old.rows()), []))
+
+    def test_a_file_in_the_databases_place_is_taken_over(self):
+        old, new = self.overtaken()
+        for row, step in (7, "move"), (8, "copy"):
+            self.assertEqual(old.ask("POST", f"/{step}{self.built(row)}").status, 200)
+            self.succeeds(old, "backup", "sync")
+            self.succeeds(new, "promote")
+            self.assertEqual((old.rows(), self.stored_rows()), ([row], [row]), step)
+        self.assertEqual((old.lost(), new.lost()), ([], []))
+
+    def test_so_it_is_at_a_start(self):
+        old = self.static("/1").run()
+        self.succeeds(old, "backup", "sync")
+        new = self.ends(self.static(f"/move{self.built(7)}", "/8", serves=False))
+        self.assertEqual((self.stored_rows(), new.logged(" ERROR ")), ([7, 8], 0))
+
+    def test_a_removed_database_does_not_come_back(self):
+        old, new = self.overtaken()
+        self.assertEqual(old.ask("POST", "/remove").status, 200)
+        until(lambda: not new.file.exists())
+        self.assertEqual(old.logged("made anew"), 0)
+        self.succeeds(new, "promote")
+        self.assertTrue(old.add(2))
+        self.succeeds(old, "backup", "sync")
+        self.assertEqual((self.stored_rows(), old.lost()), ([2], []))
+
+    def test_reads_leave_the_lease_alone(self):
+        old, new = self.overtaken()
+        epoch = new.status()["epoch"]
+        job = self.static("/", serves=False)
+        job.words[5] = f"file:{job.file}?mode=ro"
+        self.assertTrue(self.ends(job).logged("/: [1]"))
+        self.assertEqual((old.rows(), new.status()["epoch"], job.logged("INFO primary")), ([1], epoch, 0))
+
+    def test_it_is_traced_only_without_the_lease(self):
+        old, _ = self.overtaken()
+        self.assertTrue(is_traced(old))
+        self.assertTrue(old.add(2))
+        until(lambda: not is_traced(old))
+        self.assertEqual(old.logged(UNTRACED), 0)
+
+    def test_other_programs_are_not_traced_and_nor_is_one_that_has_opted_out(self):
+        dynamic = self.container().run()
+        opted_out = self.static(serve={"ptrace": False}).run()
+        self.succeeds(self.waiting(), "promote")
+        self.assertEqual((is_traced(dynamic), is_traced(opted_out)), (False, False))
+
+    def test_a_program_that_the_command_does_not_name_is_found(self):
+        old = self.static("/1", before=["sh", "-c", 'exec "$(echo "$0" | rev)" "$@"'])
+        old.words[7] = str(static_app())[::-1]
+        self.succeeds(old.run(), "backup", "sync")
+        self.succeeds(self.waiting(), "promote")
+        self.assertTrue(old.add(2))
+
+    def test_signals_and_the_exit_code_pass(self):
+        old, _ = self.overtaken()
+        os.kill(pid_of(old), signal.SIGSTOP)
+        until(lambda: status_of(pid_of(old), "State") == "t")
+        os.kill(pid_of(old), signal.SIGCONT)
+        self.assertEqual(old.rows(), [1])
+        old.process.send_signal(signal.SIGTERM)
+        self.assertEqual(old.end(), 128 + signal.SIGTERM)
+        self.ends(self.static("/move/nothing", serves=False), 1)
+
+    def test_a_stopped_program_stays_so_when_the_lease_comes(self):
+        old, _ = self.overtaken()
+        os.kill(pid_of(old), signal.SIGSTOP)
+        self.succeeds(old, "promote")
+        until(lambda: not is_traced(old) and status_of(pid_of(old), "State") == "T")
+        os.kill(pid_of(old), signal.SIGCONT)
+        self.assertTrue(old.add(2))
+
+    def test_a_traced_start_inherits_what_any_other_does(self):
+        script = 'grep -E "^Sig(Blk|Ign)" /proc/self/status; ls /proc/self/fd; env | cut -d= -f1 | sort'
+        seen = []
+        self.succeeds(self.static("/1").run(), "backup", "sync")
+        for number, traces in enumerate([True, False]):
+            output = self.top / f"seen{number}"
+            before = ["sh", "-c", f'({script}) >{output}; grep TracerPid /proc/self/status; exec "$@"', "sh"]
+            job = self.ends(self.static(serves=False, before=before, serve={"ptrace": traces}))
+            self.assertEqual(job.logged("TracerPid:\t0"), 0 if traces else 1)
+            seen.append(output.read_text())
+        self.assertEqual(seen[0], seen[1])
+
+    def as_other_user(self):
+        """The words of an entrypoint that gives up root."""
+        user = sandbox.ordinary_user(LITEFS)
+        for directory in self.top, self.top.parent:
+            directory.chmod(0o755)
+        script = f'chown -R {user} "$LITEFS_DB_DIR" && exec setpriv --reuid={user} --regid={user} --clear-groups "$@"'
+        return ["sh", "-c", script, "sh"]
+
+    def test_an_entrypoint_may_give_up_root(self):
+        old, _ = self.overtaken(before=self.as_other_user())
+        self.assertTrue(old.add(2))
+        self.assertEqual((status_of(old.process.pid, "Uid"), old.logged(UNTRACED)), ("0", 0))
+
+    def test_a_program_keeps_the_user_that_its_file_gives_it(self):
+        self.succeeds(self.static("/1").run(), "backup", "sync")
+        privileged = shutil.copy(shutil.which("id"), static_app().with_name("id"))
+        privileged.chmod(0o4755)
+        before = [*self.as_other_user(), "sh", "-c", f'echo "user $({privileged} -u)."; exec "$@"', "sh"]
+        self.assertTrue(self.ends(self.static(serves=False, before=before)).logged("user 0."))
+
+    def test_the_log_tells_of_a_program_that_cannot_be_traced(self):
+        old = self.static("/1", "/hide").run()
+        self.succeeds(old, "backup", "sync")
+        self.assertRegex(old.log.read_text(), "(?s)Where ptrace is denied.*exec started")
+        self.succeeds(self.waiting(), "promote")
+        old.until_logged(UNTRACED)
+        until(lambda: old.add(2))
+
+
+main()
