@@ -94,7 +94,9 @@ class Guide(unittest.TestCase):
             self.assertEqual(db2.run("sqlite3 restored.db 'SELECT text FROM notes'"), "hello\n")
             self.assertRegex(db1.run("litefs backup status"), ", encrypted")
             self.assertRegex(db3.run("litefs doctor || true"), "TLS with a secret")
-            self.assertEqual(db3.run("stat -c '%U %G %a' /var/lib/litefs/db/app.db"), "litefs litefs 660\n")
+            # A replica's file has the primary's permissions. The directory keeps other users out.
+            for machine in db1, db3:
+                self.assertEqual(machine.run("stat -c '%U %G %a' /var/lib/litefs/db/app.db"), "litefs litefs 664\n")
             self.assertEqual(db3.run("find /etc/litefs* /var/lib/litefs -maxdepth 0 -perm /o=rwx"), "")
 
             position = db1.run("litefs position app.db").strip()
