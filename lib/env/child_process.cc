@@ -152,7 +152,10 @@ Result<ChildProcess::Outcome> ChildProcess::run(const std::string& what, Program
 void ChildProcess::reap_all() {
   for (int stops = 0; stops < kTracedStopsMax;) {
     siginfo_t event{};
-    if (waitid(P_ALL, 0, &event, WEXITED | WNOHANG | WNOWAIT) != 0 || event.si_pid == 0) return;
+    // With __WNOTHREAD only the stops of this thread's own children are in the way.
+    if (waitid(P_ALL, 0, &event, WEXITED | WNOHANG | WNOWAIT | (stops != 0 ? __WNOTHREAD : 0)) != 0 ||
+        event.si_pid == 0)
+      return;
     if (is_end(event)) {
       reap(event.si_pid);
     } else {

@@ -224,6 +224,16 @@ std::string pid_namespace() {
   return std::filesystem::read_symlink("/proc/self/ns/pid", ignored);
 }
 
+std::string process_name(int pid) { return name_process(std::to_string(pid)).command; }
+
+int64_t status_number(int pid, const std::string& field) {
+  std::ifstream status("/proc/" + std::to_string(pid) + "/status");
+  for (std::string line; std::getline(status, line);) {
+    if (line.starts_with(field + ":")) return std::strtoll(line.c_str() + field.size() + 1, nullptr, 10);
+  }
+  return -1;
+}
+
 DatabaseUsers find_database_users(const std::set<std::string>& databases) {
   struct Use {
     bool has_index = false;
@@ -245,7 +255,8 @@ DatabaseUsers find_database_users(const std::set<std::string>& databases) {
     int flags = 0;
     info >> std::oct >> flags;
     use.may_write = use.may_write || (flags & O_ACCMODE) == O_RDWR;
-    use.is_hooked = use.is_hooked || (flags & O_NONBLOCK) != 0;
+    const std::string tracer = "/proc/self/task/" + std::to_string(status_number(std::stoi(pid), "TracerPid"));
+    use.is_hooked = use.is_hooked || (flags & O_NONBLOCK) != 0 || access(tracer.c_str(), F_OK) == 0;
   });
   DatabaseUsers found;
   for (const auto& [user, use] : uses) {

@@ -52,6 +52,12 @@ struct ProcessStat {
 // `directory` lies under /proc.
 ProcessStat process_stat(const std::string& directory);
 
+// The first number of that field in the file `status` of a process or thread. -1: it is gone.
+int64_t status_number(int pid, const std::string& field);
+
+// As in /proc/PID/comm. Empty: it is gone.
+std::string process_name(int pid);
+
 struct ProcessName {
   int pid = 0;
   std::string command;  // as in /proc/PID/comm
@@ -98,7 +104,8 @@ std::string pid_namespace();
 std::vector<ProcessName> processes_with_open(const std::vector<std::string>& paths);
 
 // Looks for other processes that use one of these databases, and may write it, but whose locks the preloaded library
-// does not see. That library sets O_NONBLOCK on a database's descriptor. The paths have no symbolic links.
+// does not see. That library sets O_NONBLOCK on a database's descriptor. A process that this one traces counts as having
+// it. The paths have no symbolic links.
 struct DatabaseUsers {
   std::set<std::string> open;      // the databases that some process is seen to use in WAL mode
   std::set<std::string> unhooked;  // those of them that such a process has open

@@ -7,6 +7,8 @@
 //   /move/PATH    closes the database, and renames that file over it
 //   /copy/PATH    closes the database, and overwrites it with that file
 //   /remove       closes and removes the database
+//   /read/PATH    reads that other database
+//   /spin         starts threads that make system calls without a pause
 //   /hide         forbids others to trace this process
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -19,7 +21,7 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
-enum { kLineBytes = 4096, kBusyMs = 60000, kCopyBytes = 1 << 30 };
+enum { kLineBytes = 4096, kBusyMs = 60000, kSpinners = 32, kCopyBytes = 1 << 30 };
 
 static const char* path;
 static sqlite3* database;
@@ -53,9 +55,31 @@ static int change_file(const char* step) {
   return close(from) != 0 || close(to) != 0 || copied <= 0 ? -1 : 0;
 }
 
+static void* spin(void* unused) {
+  while (getppid() != 0) continue;
+  return unused;
+}
+
+static int start_spinning(void) {
+  pthread_t thread;
+  int failed = 0;
+  for (int i = 0; i < kSpinners && !failed; ++i) failed = pthread_create(&thread, NULL, spin, NULL);
+  return failed;
+}
+
+static int read_other(const char* other) {
+  sqlite3* connection = NULL;
+  sqlite3_open(other, &connection);
+  const int failed = sqlite3_exec(connection, "SELECT * FROM t", NULL, NULL, NULL);
+  sqlite3_close(connection);
+  return failed;
+}
+
 static int take_step(const char* step, sqlite3_str* answer) {
   if (strcmp(step, "/") == 0) return run("SELECT json_group_array(x) FROM (SELECT x FROM t ORDER BY x)", answer);
   if (strcmp(step, "/hide") == 0) return prctl(PR_SET_DUMPABLE, 0);
+  if (strcmp(step, "/spin") == 0) return start_spinning();
+  if (strncmp(step, "/read/", strlen("/read/")) == 0) return read_other(step + strlen("/read"));
   if (step[1] > '9') return change_file(step);
   char* const statements = sqlite3_mprintf(
       "BEGIN; SELECT count(*) FROM sqlite_schema; CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY);"

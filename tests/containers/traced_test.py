@@ -7,12 +7,13 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from container import ContainerCase, Writers
 from support import sandbox
 from support.case import main
-from support.node import CREATE, LITEFS, insert, until
+from support.node import CREATE, LITEFS, WAL, insert, until
 
 UNTRACED = "cannot be traced"
 
@@ -122,10 +123,35 @@ class Traced(ContainerCase):
     def test_reads_leave_the_lease_alone(self):
         old, new = self.overtaken()
         epoch = new.status()["epoch"]
-        job = self.static("/", serves=False)
-        job.words[5] = f"file:{job.file}?mode=ro"
+        job = self.static("/", serves=False, before=["sh", "-c", ': >>"$LITEFS_DB_DIR/app.db"; exec "$@"', "sh"])
+        job.words[-3] = f"file:{job.file}?mode=ro"
         self.assertTrue(self.ends(job).logged("/: [1]"))
         self.assertEqual((old.rows(), new.status()["epoch"], job.logged("INFO primary")), ([1], epoch, 0))
+
+    def test_so_do_steady_ones(self):
+        old, new = self.overtaken()
+        until_time = time.monotonic() + 2  # the node asks for a program that it cannot trace after half a second
+        while time.monotonic() < until_time:
+            self.assertEqual(old.rows(), [1])
+        self.assertEqual((old.logged("may be waiting to write"), new.logged("handing off")), (0, 0))
+
+    def test_a_read_of_an_excluded_database_does_not_end_the_asking(self):
+        old = self.static("/1", backup={"interval": "1h"}).run()
+        self.succeeds(old, "backup", "sync")
+        self.assertTrue(old.add(2))
+        new = self.static("/3", serves=False, backup={"interval": "1h"})
+        new.volume.mkdir(parents=True)
+        subprocess.run(["sqlite3", new.volume / "cache.db", WAL, CREATE], check=True, capture_output=True)
+        new.words.insert(-1, f"/read{new.volume}/cache.db")
+        self.ends(new)
+        self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+    def test_busy_threads_starve_no_other(self):
+        old, _ = self.overtaken()
+        self.assertEqual(old.ask("POST", "/spin").status, 200)
+        self.assertEqual(old.rows(), [1])
+        old.process.send_signal(signal.SIGTERM)
+        self.assertEqual(old.end(), 128 + signal.SIGTERM)
 
     def test_it_is_traced_only_without_the_lease(self):
         old, _ = self.overtaken()
@@ -192,10 +218,24 @@ class Traced(ContainerCase):
 
     def test_a_program_keeps_the_user_that_its_file_gives_it(self):
         self.succeeds(self.static("/1").run(), "backup", "sync")
-        privileged = shutil.copy(shutil.which("id"), static_app().with_name("id"))
+        privileged = shutil.copy(shutil.which("env"), static_app().with_name("env"))
         privileged.chmod(0o4755)
-        before = [*self.as_other_user(), "sh", "-c", f'echo "user $({privileged} -u)."; exec "$@"', "sh"]
-        self.assertTrue(self.ends(self.static(serves=False, before=before)).logged("user 0."))
+        # Directly after the change of the user, the tracer cannot read which program comes next.
+        for before in [], ["env"]:
+            words = [*self.as_other_user(), *before, privileged, "sh", "-pc", 'echo "user $(id -u)."']
+            self.assertTrue(self.ends(self.static(serves=False, before=words)).logged("user 0."), before)
+
+    def test_a_start_is_traced_on_after_it_has_given_up_root(self):
+        old = self.static("/1", backup={"interval": "1h"}).run()
+        self.succeeds(old, "backup", "sync")
+        self.assertTrue(old.add(2))
+        self.ends(self.static("/3", serves=False, before=self.as_other_user()))
+        self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+    def test_the_log_tells_of_a_program_that_hides_while_it_is_traced(self):
+        old, _ = self.overtaken()
+        self.assertEqual((old.ask("POST", "/hide").status, old.rows()), (200, [1]))
+        old.until_logged(UNTRACED)
 
     def test_the_log_tells_of_a_program_that_cannot_be_traced(self):
         old = self.static("/1", "/hide").run()

@@ -7,9 +7,12 @@
 
 #include "config/primary_alone.h"
 #include "env/file.h"
+#include "env/process.h"
 #include "preload/node_place.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/preload.h"
+#include "tools/daemon/process_user.h"
+#include "tools/daemon/program_file.h"
 #include "tools/daemon/static_programs.h"
 
 namespace litefs {
@@ -19,21 +22,23 @@ namespace {
 constexpr std::chrono::seconds kTracedWithLease{2};
 constexpr timespec kTracerMax{.tv_sec = 30, .tv_nsec = 0};
 constexpr size_t kKnownProgramsMax = 1000;
+constexpr size_t kNameBytesMax = 15;  // of a process
 
-std::string word_of(const ListedProcess& process, const char* file, int index, char end) {
-  std::ifstream words(process.directory + "/" + file);
-  std::string word;
-  for (int i = 0; i <= index; ++i) {
-    if (!std::getline(words, word, end)) return "";
-  }
-  return word;
+std::vector<std::string> words_of(const ListedProcess& process) {
+  std::vector<std::string> words;
+  std::ifstream file(process.directory + "/cmdline");
+  for (std::string word; std::getline(file, word, '\0');) words.push_back(word);
+  return words;
 }
 
-// The node's copies, such as the witness, hide their program. A guard stops its application without the lease.
-bool is_of_litefs(const ListedProcess& process) {
-  if (word_of(process, "comm", 0, '\n').starts_with("litefs-")) return true;
+bool runs_litefs(const ListedProcess& process) {
   const AsUserOf user(process.pid);
-  return process.runs_this_program() && word_of(process, "cmdline", 1, '\0') != kTracedWord;
+  return process.runs_this_program();
+}
+
+// It stops its application without the lease.
+bool is_guard(const std::vector<std::string>& words) {
+  return std::ranges::any_of(words, [](const std::string& word) { return word.ends_with("-if-primary"); });
 }
 
 }  // namespace
@@ -68,11 +73,24 @@ void ApplicationTracer::remove(Node& node) {
 void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const std::vector<Options>& nodes,
                               int64_t reads_ask_until_ms) {
   if (std::ranges::none_of(nodes, is_wanted)) return;
-  has_static_program_ = std::ranges::any_of(
-      commands, [](const ExecCommand& command) { return !find_static_programs(command.argv).empty(); });
+  bool names_privileged_program = false;
+  for (const ExecCommand& command : commands) {
+    for (const std::string& program : find_named_programs(command.argv)) {
+      names_privileged_program = names_privileged_program || gives_privileges(program);
+      if (is_static_sqlite_program(program))
+        static_names_.insert(std::filesystem::path(program).filename().string().substr(0, kNameBytesMax));
+    }
+  }
+  if (const Status possible = SyscallTracer::check_system(); !possible.ok()) {
+    if (!static_names_.empty()) report(0, possible.error());
+    return;
+  }
+  has_static_program_ = !static_names_.empty();
   set_own_node(nodes.front().data_dir.c_str());
   if (nodes.size() > 1) set_own_nodes(list_of_data_dirs(nodes).c_str());
-  writes_.emplace(reads_ask_until_ms);
+  writes_.emplace(TracedWrites::Settings{.reads_ask_until_ms = reads_ask_until_ms,
+                                         .may_run_privileged = names_privileged_program || !has_static_program_,
+                                         .cannot_see = std::bind_front(&ApplicationTracer::report, this)});
   auto tracer = std::make_unique<SyscallTracer>(
       SyscallTracer::Rules{.choose = std::bind_front(&ApplicationTracer::choose, this),
                            .at_call = std::bind_front(&TracedWrites::at_call, &*writes_),
@@ -108,47 +126,43 @@ std::vector<pid_t> ApplicationTracer::choose() {
   const Runtime::TimePoint now = system_runtime().now();
   if (lacks_lease()) traces_until_ = now + kTracedWithLease;
   if (now >= traces_until_) return {};
-  std::vector<ListedProcess> processes;
-  std::set<std::string> skipped;  // directories
-  for (ListedProcess& process : descendants()) {
-    if (skipped.contains(process.parent_directory) || (process.pid != starting_ && is_of_litefs(process))) {
-      skipped.insert(process.directory);
-    } else {
-      processes.push_back(std::move(process));
-    }
-  }
-  // The command may not name it, as when a service manager starts it.
-  if (!has_static_program_)
-    has_static_program_ =
-        std::ranges::any_of(processes, std::bind_front(&ApplicationTracer::runs_static_program, this));
   std::vector<pid_t> chosen;
-  for (const ListedProcess& process : processes) {
-    if (!has_static_program_) break;
-    if (process.directory == "/proc/" + std::to_string(process.pid)) {
+  std::set<std::string> guarded;  // directories
+  for (const ListedProcess& process : descendants()) {
+    const bool is_litefs = process.pid != starting_ && runs_litefs(process);
+    const std::vector<std::string> words = is_litefs ? words_of(process) : std::vector<std::string>();
+    if (guarded.contains(process.parent_directory) || is_guard(words)) {
+      guarded.insert(process.directory);
+    } else if (!is_litefs || std::ranges::count(words, kTracedWord) != 0) {
+      // The command may not name it, as when a service manager starts it.
+      if (!is_litefs && process.pid != starting_ && runs_new_static_program(process))
+        static_names_.insert(process_name(process.pid));
       chosen.push_back(process.pid);
-    } else {
-      report(process.pid, Error(ErrorCode::kUnsupported, "/proc is that of another PID namespace"));
     }
   }
-  return chosen;
+  has_static_program_ = !static_names_.empty();
+  return has_static_program_ ? chosen : std::vector<pid_t>();
 }
 
-bool ApplicationTracer::runs_static_program(const ListedProcess& process) {
+// Each program is looked at once, as the whole file may have to be read.
+bool ApplicationTracer::runs_new_static_program(const ListedProcess& process) {
   const AsUserOf user(process.pid);
   std::error_code unknown;
   const std::string link = process.directory + "/exe", path = std::filesystem::read_symlink(link, unknown);
-  if (path.empty() || other_programs_.contains(path)) return false;
-  if (is_static_sqlite_program(link)) return true;
-  if (other_programs_.size() == kKnownProgramsMax) other_programs_.clear();
+  if (path.empty() || known_programs_.contains(path)) return false;
+  const bool is_static = is_static_sqlite_program(link);
+  if (known_programs_.size() == kKnownProgramsMax) known_programs_.clear();
   // The process may have ended meanwhile, or have become another program.
-  if (std::filesystem::read_symlink(link, unknown) == path) other_programs_.insert(path);
-  return false;
+  if (std::filesystem::read_symlink(link, unknown) == path) known_programs_.insert(path);
+  return is_static;
 }
 
+// Other processes lose nothing by it, and the node's own copies always refuse.
 void ApplicationTracer::report(pid_t process, const Error& why) {
-  if (std::exchange(has_reported_, true)) return;
-  log_.warning("a process of the application cannot be traced, so it does not wait for the lease")
-      .kv("pid", process)
+  const bool is_static = process != 0 ? static_names_.contains(process_name(process)) : !static_names_.empty();
+  if (!is_static || std::exchange(has_reported_, true)) return;
+  log_.warning("a static program cannot be traced, so it does not wait for the lease")
+      .kv("program", process != 0 ? process_name(process) : *static_names_.begin())
       .kv("effect", kUntracedText)
       .kv("to_avoid", kUntracedRemedy)
       .error(why);

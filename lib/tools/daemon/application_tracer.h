@@ -5,7 +5,7 @@
 // Tracing begins before the node takes a writer's lock, and ends soon after the node has the lease. A seccomp filter
 // would need no such change, but it can never be removed, and would slow each transaction down for good.
 //
-// Thread rule: start() by the main thread; the others by any thread.
+// Thread rule: start() and wind_down() by the main thread; the others by any thread.
 #pragma once
 
 #include <sys/types.h>
@@ -42,6 +42,10 @@ class ApplicationTracer {
   void remove(Node& node);
   // Before the application's start. `nodes`: all that may serve it.
   void start(const std::vector<ExecCommand>& commands, const std::vector<Options>& nodes, int64_t reads_ask_until_ms);
+  // The application is about to end.
+  void wind_down() {
+    if (writes_) writes_->wind_down();
+  }
   // Whether a command that starts now has to begin by kTracedWord.
   bool traces_start();
   // Lets such a command go on, once it is traced.
@@ -52,14 +56,15 @@ class ApplicationTracer {
  private:
   bool lacks_lease();
   std::vector<pid_t> choose();
-  bool runs_static_program(const ListedProcess& process);
+  bool runs_new_static_program(const ListedProcess& process);
   void report(pid_t process, const Error& why);
 
   const Log& log_;
   std::atomic<bool> has_static_program_{false};
   std::atomic<pid_t> starting_{0};  // /proc may not show its words yet
   // These are the tracer's own.
-  std::set<std::string> other_programs_;  // the paths of those that are not static
+  std::set<std::string> static_names_;    // as in /proc/PID/comm
+  std::set<std::string> known_programs_;  // their paths
   Runtime::TimePoint traces_until_;
   bool has_reported_ = false;
 

@@ -353,7 +353,10 @@ class Daemon {
     supervision.report = [for_each](const RunReport& report) {
       for_each([&report](NodeServices& services) { services.node().incidents().post_report(report); });
     };
-    supervision.wind_down = [for_each] { for_each(&NodeServices::wind_down); };
+    supervision.wind_down = [this, for_each] {
+      parts_.of_nodes.tracer.wind_down();
+      for_each(&NodeServices::wind_down);
+    };
     supervision.is_drained = [this] { return std::ranges::all_of(serving(), &NodeServices::is_drained); };
     return supervision;
   }

@@ -19,6 +19,7 @@
 #include "tools/daemon/application_tracer.h"
 #include "tools/daemon/guard.h"
 #include "tools/daemon/process_tree.h"
+#include "tools/daemon/program_file.h"
 #include "tools/daemon/service_manager.h"
 
 namespace litefs {
@@ -93,7 +94,8 @@ class CommandProcess : public ChildProcess {
 Result<std::unique_ptr<CommandProcess>> start_command(std::vector<std::string> argv, const ChildSettings& settings) {
   CHECK(!argv.empty());
   const std::string what = "exec: run '" + argv[0] + "'";
-  const bool awaits_tracer = settings.tracer && settings.tracer->traces_start() && names_program(argv[0]);
+  const bool awaits_tracer =
+      settings.tracer && settings.tracer->traces_start() && access(find_program(argv[0]).c_str(), X_OK) == 0;
   if (awaits_tracer) argv.insert(argv.begin(), {"/proc/self/exe", kTracedWord});
   std::vector<std::string> variables = settings.variables;
   for (char** entry = environ; *entry; ++entry) {

@@ -31,6 +31,7 @@ tools_sources += files(
   'privileges.cc',
   'process_group.cc',
   'process_tree.cc',
+  'process_user.cc',
   'program_file.cc',
   'run_reporter.cc',
   'running_config.cc',

@@ -9,6 +9,7 @@
 #include <map>
 #include <vector>
 
+#include "env/process.h"
 #include "tools/daemon/lifeline.h"
 #include "tools/daemon/process_tree.h"
 
@@ -31,7 +32,9 @@ std::vector<ListedProcess> processes_of_application() {
 }
 
 bool await_halt(const ListedProcess& process, std::chrono::steady_clock::time_point until) {
-  for (; !process.is_halted(); std::this_thread::sleep_for(kHaltLookEvery)) {
+  // A traced process has the state 't' instead, and takes its SIGSTOP before it runs again.
+  for (; !process.is_halted() && process_stat(process.directory).state != 't';
+       std::this_thread::sleep_for(kHaltLookEvery)) {
     if (std::chrono::steady_clock::now() >= until) return false;
   }
   return true;

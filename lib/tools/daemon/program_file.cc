@@ -2,6 +2,8 @@
 
 #include <elf.h>
 #include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <array>
@@ -9,6 +11,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <sstream>
 
 #include "env/descriptor.h"
@@ -36,6 +39,17 @@ std::string find_program(const std::string& word, const std::string& directory) 
       return absolute_path(candidate);
   }
   return "";
+}
+
+bool gives_privileges(const std::string& path) {
+  constexpr size_t kFirstLineBytesMax = 256;
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return false;
+  std::string first(kFirstLineBytesMax, '\0'), program = path;
+  std::ifstream(path).read(first.data(), std::ssize(first));
+  if (first.starts_with("#!")) std::istringstream(first.substr(2)) >> program;
+  return stat(program.c_str(), &file) == 0 && ((file.st_mode & (S_ISUID | S_ISGID)) != 0 ||
+                                               getxattr(program.c_str(), "security.capability", nullptr, 0) > 0);
 }
 
 std::optional<std::string> loader_of(const std::string& path) {

@@ -11,6 +11,8 @@ namespace litefs {
 std::string named_working_directory();
 // The absolute path at which execvp() finds it. Empty: there is none.
 std::string find_program(const std::string& word, const std::string& directory = ".");
+// Whether a process gets a user, a group or capabilities by running it, or the interpreter of this script.
+bool gives_privileges(const std::string& path);
 // The path of its dynamic loader. Empty: it is static. Nothing: it is no ELF file, or cannot be read.
 std::optional<std::string> loader_of(const std::string& path);
 // The content of its section of this name. Empty: it has none, or one of over a megabyte.

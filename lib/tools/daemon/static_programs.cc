@@ -8,6 +8,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <optional>
 #include <set>
 #include <sstream>
@@ -83,7 +84,7 @@ bool is_static_sqlite_program(const std::string& path) {
   return (has("modernc.org/sqlite") || has("github.com/ncruces/go-sqlite3")) && !has("github.com/mattn/go-sqlite3");
 }
 
-std::vector<std::string> find_static_programs(const std::vector<std::string>& argv) {
+std::vector<std::string> find_named_programs(const std::vector<std::string>& argv) {
   std::deque<CommandWord> words;
   for (const std::string& word : argv) words.push_back({word, "."});
   for (size_t i = 1; i < argv.size(); ++i) {
@@ -94,9 +95,15 @@ std::vector<std::string> find_static_programs(const std::vector<std::string>& ar
   for (size_t i = 0; i < words.size() && i < kCommandWordsMax; ++i) {
     const std::string path = file_named_by(words[i]);
     if (path.empty() || path.ends_with("litefs") || !seen.insert(path).second) continue;
-    if (access(path.c_str(), X_OK) == 0 && is_static_sqlite_program(path)) found.push_back(path);
+    if (access(path.c_str(), X_OK) == 0) found.push_back(path);
     add_shell_words(text_of_shell_script(path), std::filesystem::path(path).parent_path(), words);
   }
+  return found;
+}
+
+std::vector<std::string> find_static_programs(const std::vector<std::string>& argv) {
+  std::vector<std::string> found = find_named_programs(argv);
+  std::erase_if(found, std::not_fn(is_static_sqlite_program));
   return found;
 }
 

@@ -11,8 +11,10 @@ namespace litefs {
 
 // Whether the program has its own SQLite, and is linked statically or has that SQLite in pure Go.
 bool is_static_sqlite_program(const std::string& path);
-// The paths of such programs among a command's words, and among those of the shell scripts that it names. Nothing is
+// The paths of the programs among a command's words, and among those of the shell scripts that it names. Nothing is
 // run, so this misses a path that a script computes.
+std::vector<std::string> find_named_programs(const std::vector<std::string>& argv);
+// Those of them for which is_static_sqlite_program() holds.
 std::vector<std::string> find_static_programs(const std::vector<std::string>& argv);
 
 // Whether writes can fail or be lost without the library.

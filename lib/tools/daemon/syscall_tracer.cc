@@ -1,7 +1,7 @@
 #include "tools/daemon/syscall_tracer.h"
 
-#include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,16 +15,19 @@
 #include <cstring>
 #include <ctime>
 #include <filesystem>
-#include <fstream>
 
 #include "env/child_process.h"
 #include "env/file.h"
 #include "env/process.h"
+#include "tools/daemon/process_user.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kChooseEvery{200};
+// For so long after a process has left, as its next program may not wait.
+constexpr std::chrono::seconds kOftenFor{1};
+constexpr std::chrono::milliseconds kOftenEvery{5};
 constexpr std::chrono::seconds kSettleMax{3};
 // waitid() has no time limit, and may miss a signal that comes just before it. So a timer repeats the signal.
 constexpr int kWakeSignal = SIGURG;
@@ -50,19 +53,20 @@ long trace(long request, pid_t thread, uint64_t address = 0, Data data = {}) {
 
 std::string directory_of_process(pid_t process) { return "/proc/" + std::to_string(process); }
 
+// Its name and its path, which may be hidden. Empty: the process is gone.
 std::string program_of(pid_t process) {
   const AsUserOf user(process);
   std::error_code unknown;
-  return std::filesystem::read_symlink(directory_of_process(process) + "/exe", unknown);
+  return process_name(process) +
+         std::filesystem::read_symlink(directory_of_process(process) + "/exe", unknown).native();
 }
 
-// The kernel attaches a new thread before it tells of it.
-bool is_traced_by_caller(pid_t thread) {
-  std::ifstream status(directory_of_process(thread) + "/status");
-  for (std::string word; status >> word;) {
-    if (pid_t tracer = 0; word == "TracerPid:" && status >> tracer) return tracer == syscall(SYS_gettid);
-  }
-  return false;
+bool is_traced_by_caller(pid_t thread) { return status_number(thread, "TracerPid") == syscall(SYS_gettid); }
+
+// Answers an errno, or 0.
+int seize(pid_t thread) {
+  const AsUserOf user(thread, AsUserOf::For::kTracing);
+  return trace(PTRACE_SEIZE, thread, 0, kTraceOptions) == 0 ? 0 : errno;
 }
 
 // Sends kWakeSignal to the thread that has made it.
@@ -105,7 +109,7 @@ bool TracedCall::read(uint64_t address, std::span<std::byte> into) const {
   return true;
 }
 
-std::string TracedCall::path_at(uint64_t address) const {
+std::optional<std::string> TracedCall::path_at(uint64_t address) const {
   for (std::string path; path.size() < PATH_MAX;) {
     std::string part(sizeof(long) - (address + path.size()) % sizeof(long), '\0');
     if (!read(address + path.size(), std::as_writable_bytes(std::span(part)))) break;
@@ -113,27 +117,19 @@ std::string TracedCall::path_at(uint64_t address) const {
     path.append(part, 0, end);
     if (end != std::string::npos) return path;
   }
-  return "";
+  return std::nullopt;
 }
 
-// The C library's functions would change all threads. The effective user stays, and with it the way back.
-AsUserOf::AsUserOf(pid_t process) : user_(getuid()), group_(getgid()) {
-  struct stat owner {};
-  if (geteuid() != 0 || stat(directory_of_process(process).c_str(), &owner) != 0) return;
-  is_changed_ = owner.st_uid != user_ || owner.st_gid != group_;
-  if (!is_changed_) return;
-  syscall(SYS_setresgid, owner.st_gid, -1, -1);
-  syscall(SYS_setresuid, owner.st_uid, -1, -1);
-  syscall(SYS_setfsgid, owner.st_gid);
-  syscall(SYS_setfsuid, owner.st_uid);
-}
-
-AsUserOf::~AsUserOf() {
-  if (!is_changed_) return;
-  syscall(SYS_setfsuid, geteuid());
-  syscall(SYS_setfsgid, getegid());
-  syscall(SYS_setresuid, user_, -1, -1);
-  syscall(SYS_setresgid, group_, -1, -1);
+// gVisor claims an earlier release too.
+Status SyscallTracer::check_system() {
+  utsname system{};
+  uname(&system);
+  if (strverscmp(system.release, "5.3") < 0)
+    return Error(ErrorCode::kUnsupported, std::string("that needs Linux 5.3, and this is ") + system.release);
+  std::error_code unknown;
+  if (std::filesystem::read_symlink("/proc/self", unknown) != std::to_string(getpid()))
+    return Error(ErrorCode::kUnsupported, "/proc is missing, or is that of another PID namespace");
+  return {};
 }
 
 SyscallTracer::SyscallTracer(Rules rules)
@@ -178,16 +174,17 @@ void SyscallTracer::run() {
   const auto own_id = static_cast<pid_t>(syscall(SYS_gettid));
   WakeTimer timer;
   if (!timer.exists()) rules_.cannot_trace(0, errno_error(errno, "create a timer"));
-  Runtime::TimePoint next_choice;
+  Runtime::TimePoint chosen_at;
+  const auto next_choice = [&] { return chosen_at + (chosen_at < chooses_often_until_ ? kOftenEvery : kChooseEvery); };
   for (uint64_t chosen = 0, settled = 0; !is_stopping_;) {
     const uint64_t round = round_;
     // A thread that was not traced yet may have started another, so a round ends with a choice that adds none.
     const bool may_settle =
         round != settled && std::ranges::all_of(tracees_, [](const auto& each) { return each.second.is_settled; });
     const bool is_new_round = std::exchange(chosen, round) != round;
-    if (may_settle || is_new_round || system_runtime().now() >= next_choice) {
+    if (may_settle || is_new_round || system_runtime().now() >= next_choice()) {
       const bool has_added = timer.exists() && choose();
-      next_choice = system_runtime().now() + kChooseEvery;
+      chosen_at = system_runtime().now();
       if (!has_added && (may_settle || is_leaving_)) {
         MutexLock lock(mutex_);
         settled_round_ = settled = round;
@@ -197,7 +194,7 @@ void SyscallTracer::run() {
     end_holds();
     timer.run(is_tracing_);
     thread_id_ = is_tracing_ ? own_id : 0;
-    is_tracing_ ? take_event() : wait_while_idle(settled, next_choice);
+    is_tracing_ ? take_events() : wait_while_idle(settled, next_choice());
   }
   thread_id_ = 0;
   while (!tracees_.empty()) forget(tracees_.begin()->first);
@@ -212,62 +209,63 @@ void SyscallTracer::wait_while_idle(uint64_t settled_round, Runtime::TimePoint u
 bool SyscallTracer::choose() {
   // ChildProcess::reap_all() takes the ends of traced threads too.
   for (auto each = tracees_.begin(); each != tracees_.end();) {
-    const pid_t thread = (each++)->first;
-    if (const char state = process_stat(directory_of_process(thread)).state; state == 'X') forget(thread);
+    if (const pid_t thread = (each++)->first; !is_traced_by_caller(thread)) forget(thread);
   }
   const std::vector<pid_t> chosen = rules_.choose();
   if (!std::exchange(is_leaving_, chosen.empty()) && chosen.empty()) {
     for (const auto& [thread, tracee] : tracees_) trace(PTRACE_INTERRUPT, thread);
   }
+  // PTRACE_SEIZE waits for an execve(), which waits until the tracer has taken the ends of its other threads. So a
+  // process that has left is not touched before that is over. For any other, ChildProcess::reap_all() takes those ends,
+  // which no stop may hide meanwhile.
   std::erase_if(left_, [](const auto& each) { return program_of(each.first) != each.second; });
-  const std::set<pid_t> denied_before = std::exchange(denied_, {});
-  const size_t count = tracees_.size();
+  std::vector<pid_t> added;
   for (const pid_t process : chosen) {
-    const Status attached = left_.contains(process) ? Status() : attach(process);
-    if (attached.ok()) continue;
-    denied_.insert(process);
-    // A copy of this process cannot be traced until it has become another program.
-    if (denied_before.contains(process)) rules_.cannot_trace(process, attached.error());
+    const Status attached = left_.contains(process) ? Status() : attach(process, added);
+    if (!attached.ok()) rules_.cannot_trace(process, attached.error());
   }
-  return tracees_.size() > count;
+  for (const pid_t thread : added) {
+    trace(PTRACE_INTERRUPT, thread);
+    tracees_[thread] = {};
+    is_tracing_ = true;
+  }
+  return !added.empty();
 }
 
-Status SyscallTracer::attach(pid_t process) {
-  const AsUserOf user(process);
+Status SyscallTracer::attach(pid_t process, std::vector<pid_t>& added) {
   std::error_code ended;
   using Entries = std::filesystem::directory_iterator;
   for (Entries entry(directory_of_process(process) + "/task", ended); entry != Entries(); entry.increment(ended)) {
     const pid_t thread = std::stoi(entry->path().filename());
-    if (tracees_.contains(thread)) continue;
-    if (trace(PTRACE_SEIZE, thread, 0, kTraceOptions) == 0) {
-      trace(PTRACE_INTERRUPT, thread);
-      tracees_[thread] = {};
-      is_tracing_ = true;
-      continue;
-    }
-    const int error = errno;
-    const char state = process_stat(entry->path()).state;
+    // The kernel attaches a new thread before it tells of it.
+    if (tracees_.contains(thread) || is_traced_by_caller(thread)) continue;
+    const int error = seize(thread);
+    if (error == 0) added.push_back(thread);
+    const char state = error == 0 ? 'X' : process_stat(entry->path()).state;
     if (state != 'X' && state != 'Z' && !is_traced_by_caller(thread)) return errno_error(error, "ptrace");
   }
   return {};
 }
 
-// The end of a child is left to ChildProcess, which keeps its exit code.
-void SyscallTracer::take_event() {
-  siginfo_t event{};
-  if (waitid(P_ALL, 0, &event, WEXITED | WSTOPPED | WNOWAIT | __WALL | __WNOTHREAD) != 0) {
-    is_tracing_ = errno != ECHILD;
-    while (!is_tracing_ && !tracees_.empty()) forget(tracees_.begin()->first);
-    return;
+// waitid() always begins with the same threads, so none goes on before all stops are taken. The end of a child is left
+// to ChildProcess, which keeps its exit code.
+void SyscallTracer::take_events() {
+  std::vector<std::pair<pid_t, int>> stops;
+  for (int waits = 0;; waits = WNOHANG) {
+    siginfo_t event{};
+    if (waitid(P_ALL, 0, &event, WEXITED | WSTOPPED | WNOWAIT | __WALL | __WNOTHREAD | waits) != 0)
+      is_tracing_ = errno != ECHILD;
+    const pid_t thread = event.si_pid;
+    if (thread == 0) break;
+    if (ChildProcess::is_end(event)) {
+      ChildProcess::reap(thread);
+      forget(thread);
+    } else if (event = {}; waitid(P_PID, static_cast<id_t>(thread), &event, WSTOPPED | WNOHANG | __WALL) == 0) {
+      if (event.si_pid == thread) stops.emplace_back(thread, event.si_status);
+    }
   }
-  const pid_t thread = event.si_pid;
-  if (ChildProcess::is_end(event)) {
-    ChildProcess::reap(thread);
-    return forget(thread);
-  }
-  event = {};
-  if (waitid(P_PID, static_cast<id_t>(thread), &event, WSTOPPED | WNOHANG | __WALL) == 0 && event.si_pid == thread)
-    take_stop(thread, event.si_status);
+  for (const auto& [thread, code] : stops) take_stop(thread, code);
+  while (!is_tracing_ && !tracees_.empty()) forget(tracees_.begin()->first);
 }
 
 void SyscallTracer::take_stop(pid_t thread, int code) {
@@ -310,10 +308,10 @@ void SyscallTracer::end_holds() {
     auto& [thread, tracee] = *each++;
     if (!tracee.held || !tracee.held->has_ended) continue;
     const std::shared_ptr<HeldCall> held = std::exchange(tracee.held, nullptr);
-    if (held->round != round_) {
+    if (held->then == Then::kActs && held->round != round_) {
       begin_hold(tracee, held->hold);
     } else {
-      tracee.is_settled = false;
+      tracee.is_settled = held->then != Then::kActs;
       held->then == Then::kLeaves ? leave(thread) : resume(thread, 0);
     }
   }
@@ -326,7 +324,9 @@ void SyscallTracer::resume(pid_t thread, int signal) {
 }
 
 void SyscallTracer::leave(pid_t thread) {
-  left_[thread] = program_of(thread);
+  const auto process = static_cast<pid_t>(status_number(thread, "Tgid"));
+  left_[process] = program_of(process);
+  chooses_often_until_ = system_runtime().now() + kOftenFor;
   if (trace(PTRACE_DETACH, thread) == 0) forget(thread);
 }
 

@@ -1,7 +1,8 @@
-// Holds system calls of other processes back, by ptrace(2), without changing them. It needs Linux 5.3.
+// Holds system calls of other processes back, by ptrace(2). It needs Linux 5.3.
 //
 // A traced process stops twice at each system call, so it is traced only while it is chosen. The tracer is a thread of
-// its ancestor, as Yama allows no other. If the tracer ends or dies, the kernel lets all processes go on.
+// its ancestor, as Yama allows no other. If the tracer ends or dies, the kernel lets all processes go on. As after
+// SIGSTOP and SIGCONT, a call such as epoll_wait() can end with EINTR.
 //
 // It takes SIGURG for itself, and turns off the SIGCHLD for stopped children. Thread rule: any thread.
 #pragma once
@@ -14,7 +15,7 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -30,29 +31,18 @@ struct TracedCall {
   uint64_t number = 0;
   std::array<uint64_t, 6> arguments{};
 
+  // Both fail if the process has hidden its memory, as a change of its user does until it runs another program.
   bool read(uint64_t address, std::span<std::byte> into) const;
-  // Empty: it cannot be read.
-  std::string path_at(uint64_t address) const;
-};
-
-// While it exists, a thread of root acts as the user of that process. Root needs that to trace it or to see its files,
-// as containers lack CAP_SYS_PTRACE.
-class AsUserOf {
- public:
-  explicit AsUserOf(pid_t process);
-  ~AsUserOf();
-  AsUserOf(const AsUserOf&) = delete;
-  AsUserOf& operator=(const AsUserOf&) = delete;
-
- private:
-  bool is_changed_ = false;
-  const uid_t user_;
-  const gid_t group_;
+  std::optional<std::string> path_at(uint64_t address) const;
 };
 
 class SyscallTracer {
  public:
-  enum class Then { kGoesOn, kLeaves /* untraced, until it runs another program */ };
+  enum class Then {
+    kGoesOn,
+    kActs,    // it goes on, on the strength of an answer that settle() voids
+    kLeaves,  // its process is not traced until it runs another program
+  };
   // Runs on a thread of its own while the call waits. `is_void`: nobody waits for it any more.
   using Hold = std::function<Then(const std::atomic<bool>& is_void)>;
   // All are called by the tracer's thread, and every traced process waits meanwhile.
@@ -61,16 +51,18 @@ class SyscallTracer {
     std::function<std::vector<pid_t>()> choose;
     // Null: the call goes on at once.
     std::function<Hold(const TracedCall&)> at_call;
-    std::function<void(pid_t, const Error&)> cannot_trace;
+    std::function<void(pid_t, const Error&)> cannot_trace;  // may be repeated
   };
 
+  // An error says why no process can be traced here.
+  static Status check_system();
   explicit SyscallTracer(Rules rules);
   ~SyscallTracer();
   SyscallTracer(const SyscallTracer&) = delete;
   SyscallTracer& operator=(const SyscallTracer&) = delete;
 
-  // Chooses now. When this returns, each call of those processes has ended, or its Hold begins later. Only a thread
-  // that is stuck in the kernel is not waited for.
+  // Chooses now. When this returns, each call of those processes that acts has ended, or its Hold begins later. Only a
+  // thread that is stuck in the kernel is not waited for.
   void settle();
 
  private:
@@ -88,8 +80,8 @@ class SyscallTracer {
   void run();
   void wait_while_idle(uint64_t settled_round, Runtime::TimePoint until);
   bool choose();
-  Status attach(pid_t process);
-  void take_event();
+  Status attach(pid_t process, std::vector<pid_t>& added);
+  void take_events();
   void take_stop(pid_t thread, int code);
   void begin_hold(Tracee& tracee, Hold hold);
   void end_holds();
@@ -101,10 +93,10 @@ class SyscallTracer {
   const Rules rules_;
   // These are the thread's own.
   std::map<pid_t, Tracee> tracees_;    // by thread
-  std::map<pid_t, std::string> left_;  // the program that each had then
-  std::set<pid_t> denied_;             // at the last choice
-  bool is_tracing_ = false;            // also threads that the kernel has attached, and has not told of yet
-  bool is_leaving_ = true;             // nothing is chosen
+  std::map<pid_t, std::string> left_;  // by process: the program that it had then
+  Runtime::TimePoint chooses_often_until_;
+  bool is_tracing_ = false;  // also threads that the kernel has attached, and has not told of yet
+  bool is_leaving_ = true;   // nothing is chosen
 
   std::atomic<uint64_t> round_{0};  // counts the calls of settle()
   std::atomic<bool> is_stopping_{false};
