@@ -178,6 +178,8 @@ int x_truncate(sqlite3_file* f, sqlite3_int64 size) {
   if (db && code == SQLITE_OK && file->name->kind == Kind::kJournal && size == 0) {
     state.tell([&] { db->journal().truncated(); });
   }
+  if (db && code == SQLITE_OK && file->name->kind == Kind::kDatabase)
+    state.tell([&] { db->gate().resized(FileKind::kDatabase, static_cast<uint64_t>(size)); });
   return code;
 }
 int x_sync(sqlite3_file* f, int) {

@@ -109,6 +109,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
   std::function<void(std::function<void()>)> run_later{};  // from the next restart() on
   std::function<void()> file_told{};                       // called when the kernel is to drop what it knows of a file
   std::function<void()> in_capture{};                      // called with the capture mutex held, at each commit
+  std::atomic<int> lock_clients{0};  // that the node has opened
 
   // The checksum of a database's pages, computed apart from everything else, from a copy by SQLite's backup API. That
   // sets the copy's schema version, which is put back first.
@@ -157,6 +158,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
   void file_created(const std::string&) override {}
   void file_removed(const std::string&) override {}
   Result<std::unique_ptr<LockClient>> open(const std::string& name) override {
+    ++lock_clients;
     if (!outside_.mounted) return direct_lock_client(*files_, file(name));
     const std::string locked = directory_ + "/locked-" + escape_database_name(name);
     TRY(files_->open(locked, OpenMode::kCreate));

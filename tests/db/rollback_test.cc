@@ -8,6 +8,7 @@
 #include <map>
 
 #include "db/capture/capture_gate.h"
+#include "db/capture/foreign_writes.h"
 #include "db/capture/journal_capture.h"
 #include "db/capture/wal_capture.h"
 #include "db/capture_vfs.h"
@@ -27,7 +28,8 @@ uint64_t transactions() { return times_told("LITEFS_TRANSACTIONS", 3000); }
 
 // An application and a primary on the same files, in one process.
 struct Story {
-  explicit Story(FileSystem* files = nullptr) : faulty(*real), node(dir.path(), files ? files : &faulty) {
+  explicit Story(FileSystem* files = nullptr, bool is_mounted = false)
+      : faulty(*real), node(dir.path(), files ? files : &faulty, NodeId{7}, false, {.mounted = is_mounted}) {
     db = node.start_primary("app.db", 1);
     vfs.set_databases([this](const std::string& name) { return name == "app.db" ? db : nullptr; });
   }
@@ -84,6 +86,27 @@ void run_story(bool unseen) {
 TEST_CASE("the log follows the file through random transactions in all journal modes") { run_story(false); }
 
 TEST_CASE("and where the writes to the database file are not seen") { run_story(true); }
+
+// A writer without a busy timeout would get "database is locked" meanwhile.
+TEST_CASE("a mount does not lock and compare a file that a commit has only cut") {
+  for (const std::string mode : {"DELETE", "TRUNCATE", "PERSIST"}) {
+    CAPTURE(mode);
+    Story story(nullptr, true);
+    story.vfs.set_unseen(true);
+    story.db->journal().set_writes_unseen(true);
+    const std::string path = story.node.file("app.db");
+    sqlite3* db = nullptr;
+    REQUIRE(sqlite3_open_v2(path.c_str(), &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, "capture") == SQLITE_OK);
+    const std::string statements =
+        "PRAGMA journal_mode=" + mode + "; CREATE TABLE t AS SELECT randomblob(100000); DELETE FROM t; VACUUM";
+    CHECK(sqlite3_exec(db, statements.c_str(), nullptr, nullptr, nullptr) == SQLITE_OK);
+    const int before = story.node.lock_clients;
+    CHECK_FALSE(story.db->foreign_writes().capture().value());
+    CHECK(story.node.lock_clients == before);
+    sqlite3_close(db);
+    CHECK(story.check(true) == "");
+  }
+}
 
 namespace {
 

@@ -1,5 +1,7 @@
 #include "db/capture/capture_gate.h"
 
+#include <utility>
+
 #include "base/planted_bug.h"
 #include "sqlite/empty_wal_index.h"
 
@@ -46,11 +48,12 @@ Status CaptureGate::before_resize(FileKind kind, uint64_t size_bytes) {
 
 void CaptureGate::resized(FileKind kind, uint64_t size_bytes) {
   if (kind == FileKind::kJournal && size_bytes == 0) journal_.truncated();
-  if (kind == FileKind::kDatabase && env_.sharing.may_be_bypassed) {
+  if (kind == FileKind::kDatabase) {
     // A complete checkpoint ends with a truncation, and so may a rollback journal's commit. Any later change of the
-    // file has bypassed the VFS.
+    // file has bypassed the VFS, or has had no journal.
     CaptureLock lock(state_.mutex);
-    if (!state_.life.is(Life::kPrimary)) return;
+    const bool is_known = std::exchange(is_cut_at_rest_, false) || env_.sharing.may_be_bypassed;
+    if (!is_known || !state_.life.is(Life::kPrimary)) return;
     if (files_.in_wal_mode()) {
       foreign_.note_checkpointed_file();
     } else if (journal_.is_idle() && files_.in_rollback_mode()) {
@@ -162,6 +165,7 @@ Status CaptureGate::before_database_resize(uint64_t size_bytes) {
         foreign_.note();
         return {};
       }
+      is_cut_at_rest_ = size_bytes == captured && journal_.is_idle() && files_.at_rest_as_noted();
       if (size_bytes >= captured || TRY(journal_.has_active_journal())) return {};
       if (TRY(foreign_.ends_unjournaled(size_bytes))) {
         foreign_.note();

@@ -91,6 +91,7 @@ class CaptureGate {
   WalCapture& wal_;
   ForeignWrites& foreign_;
   std::optional<Position> synced_ GUARDED_BY(capture_mutex);  // of the last checkpoint that syncs the file
+  bool is_cut_at_rest_ GUARDED_BY(capture_mutex) = false;     // the truncation under way takes no captured page
 };
 
 }  // namespace litefs
