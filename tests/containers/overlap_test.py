@@ -216,6 +216,19 @@ class Overlap(ContainerCase):
         self.assertEqual((job.logged("rows: 1"), job.logged("INFO primary")), (1, 0))
         self.assertTrue(old.add(2))
 
+    def test_a_writer_is_left_to_its_busy_timeout_if_the_holder_keeps_the_lease(self):
+        old, new = self.serving(), self.waiting()
+        held = self.top / "held"
+        words = ["run", "-data", old.data, "-with-halt-lock-on", old.file, "--", "sh", "-c", f"touch {held}; exec cat"]
+        with subprocess.Popen([old.program, *words], stdin=subprocess.PIPE):
+            until(held.exists)
+            done = new.litefs("run", "--", "sqlite3", new.file, ".timeout 100", insert(2))
+            self.assertIn("database is locked", done.stderr)
+            new.until_logged("another node keeps the lease")
+        done = new.litefs("run", "--", "sqlite3", new.file, ".timeout 600000", insert(3))
+        self.assertEqual(done.returncode, 0, done.stderr)
+        until(lambda: old.rows() == [1, 3])
+
     def test_a_static_program_is_told_to_set_a_busy_timeout_before_it_runs(self):
         program = self.top / "static"
         subprocess.run(["cc", "-nostdlib", "-static", "-xc", "-o", program, "-"], check=True, text=True,

@@ -96,6 +96,11 @@ class CoordinatorLease final : public Lease {
 
   bool is_holder_waking() override { return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms()); }
 
+  bool is_renewed_by_other(int64_t since_ms) override {
+    const std::optional<LeasePeer>& holder = view_.state().holder;
+    return holder && holder->node != environment_.self.node && view_.written_ms() > since_ms;
+  }
+
   std::string trouble() override {
     if (!failure_.empty() || tenure_) return failure_;
     if (!view_.was_read()) return "the coordinator has not answered yet";

@@ -38,6 +38,8 @@ class CoordinatorView {
   // Epoch and note stay as they were where the coordinator has lost them.
   const LeaseState& state() const { return state_; }
   bool was_read() const { return records_seen_ > 0; }
+  // When the record was written, or else first seen.
+  int64_t written_ms() const { return record_since_ms_; }
   bool is_held_by_self(Epoch epoch) const;
   bool is_released_to_self() const { return record_.successor == self_.node; }
   bool is_foreign() const { return is_foreign_; }

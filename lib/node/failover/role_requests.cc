@@ -28,6 +28,10 @@ constexpr const char* kWhereToHandOff = "hand off %, or run 'litefs promote' on 
 constexpr const char* kWhereToControl = "run this %";
 // Longer than any sleep of SQLite's busy handler.
 constexpr std::chrono::seconds kRefusalLasts{2};
+// Longer than a holder takes for a handoff, or keeps the lease for a start. Its renewal counts only after the first
+// second, as an earlier one may have been its last.
+constexpr int64_t kKeptAfterMs = 6000;
+constexpr int64_t kRenewalCountsAfterMs = 1000;
 // Beyond the election timeout: how long a command waits for raft's voters to be heard.
 constexpr int64_t kMajorityMs = 2500;
 // For a new voter that commits cannot do without, to get the databases.
@@ -148,7 +152,7 @@ void RoleRequests::promote_for_write(const LeaseDone& done, bool is_of_sqlite) {
     const bool is_old = !is_asking && parts_.env.runtime.now() - writers_answered_at_ > kRefusalLasts;
     if (is_old || machine_.role() == NodeRole::kPrimary) writers_outcome_ = {};
     if (is_of_sqlite) last = writers_outcome_;
-    if (last.ok()) writers_.push_back(done);
+    if (last.ok()) (is_of_sqlite ? sqlite_writers_ : writers_).push_back(done);
   }
   if (!last.ok()) done(last);
   if (is_asking) return;
@@ -158,6 +162,7 @@ void RoleRequests::promote_for_write(const LeaseDone& done, bool is_of_sqlite) {
     {
       MutexLock lock(mutex_);
       writers.swap(writers_);
+      std::ranges::copy(std::exchange(sqlite_writers_, {}), std::back_inserter(writers));
       is_asking_for_writers_ = false;
       writers_outcome_ = outcome;
       writers_answered_at_ = parts_.env.runtime.now();
@@ -283,6 +288,28 @@ bool RoleRequests::has_last_primarys_end() {
          });
 }
 
+// As wait(). A holder's long transaction must not keep this node's readers behind a writer that waits.
+bool RoleRequests::wait_as_writer(int64_t max_ms, const std::function<bool()>& holds) {
+  const int64_t began_ms = parts_.env.clock.boottime_ms();
+  for (int64_t waited_ms = 0; waited_ms < max_ms && !is_stopping_;
+       waited_ms = parts_.env.clock.boottime_ms() - began_ms) {
+    if (wait(std::max(kKeptAfterMs - waited_ms, kTurnPauseMs), holds)) return true;
+    bool is_kept = false;
+    parts_.access.run(
+        [&] { is_kept = machine_.lease().backend().is_renewed_by_other(began_ms + kRenewalCountsAfterMs); });
+    if (!is_kept) continue;
+    const Error kept(ErrorCode::kBusy, "another node keeps the lease, as for a long transaction or the halt lock");
+    std::vector<LeaseDone> writers;
+    {
+      MutexLock lock(mutex_);
+      writers.swap(sqlite_writers_);
+      writers_outcome_ = kept;
+    }
+    for (const LeaseDone& writer : writers) writer(kept);
+  }
+  return false;
+}
+
 Status RoleRequests::win_election(bool force, bool is_for_write) {
   const LeaseOptions& lease = parts_.options.lease;
   const int64_t expiry_ms = lease.type == LeaseType::kRaft ? lease.raft.election_timeout_ms : lease.coordinator.ttl_ms;
@@ -295,10 +322,12 @@ Status RoleRequests::win_election(bool force, bool is_for_write) {
   // An attempt that is under way may not be a forced one, the next may begin a generation, and one may be outbid.
   for (int attempts = force ? 4 : 1; attempts > 0 && !won.ok(); --attempts) {
     bool follows = false;
-    const bool is_decided = wait(2 * expiry_ms + kPassMaxMs, [&] {
+    const auto has_outcome = [&] {
       follows = !machine_.state().holds_lease() && machine_.replica()->connected();
       return follows || machine_.state().holds_lease() || (is_for_write && refuses_writers());
-    });
+    };
+    const int64_t max_ms = 2 * expiry_ms + kPassMaxMs;
+    const bool is_decided = is_for_write ? wait_as_writer(max_ms, has_outcome) : wait(max_ms, has_outcome);
     won = follows ? ask_for_handoff(kAskedMaxMs) : Status();
     if (won.ok()) won = wait_taken_over();
     if (!is_decided) break;

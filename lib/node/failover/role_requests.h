@@ -26,7 +26,8 @@ class RoleRequests {
   // For lease.promote: on-write. Calls that come meanwhile share the outcome. While the store is away they fail at
   // once, and on the caller's thread: a writer waits with SQLite's mutex held, which keeps its process's readers
   // waiting too. `is_of_sqlite`: so does a call after a failure, while the node tries again. SQLite's busy timeout
-  // counts only its own sleeps, so each of its tries would wait anew.
+  // counts only its own sleeps, so each of its tries would wait anew. Such a call also fails after some seconds if the
+  // holder is alive, and does not hand off.
   void promote_for_write(const LeaseDone& done, bool is_of_sqlite = false);
   bool refuses_writers();
   bool is_joining();
@@ -60,6 +61,7 @@ class RoleRequests {
   Status take_static_lease(bool force);
   bool has_last_primarys_end();
   Status win_election(bool force, bool is_for_write = false);
+  bool wait_as_writer(int64_t max_ms, const std::function<bool()>& holds);
   Status wait_taken_over();
   Error not_primary(const std::string& advice);
   Result<std::string> pass_lease(const std::string& name);
@@ -81,6 +83,7 @@ class RoleRequests {
   std::atomic<int> waiting_commands_{0};  // that only a primary takes
   Mutex mutex_;                           // a leaf
   std::vector<LeaseDone> writers_ GUARDED_BY(mutex_);
+  std::vector<LeaseDone> sqlite_writers_ GUARDED_BY(mutex_);
   bool is_asking_for_writers_ GUARDED_BY(mutex_) = false;
   Status writers_outcome_ GUARDED_BY(mutex_);  // of the last attempt
   Runtime::TimePoint writers_answered_at_ GUARDED_BY(mutex_);
