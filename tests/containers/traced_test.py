@@ -79,6 +79,14 @@ class Traced(ContainerCase):
             until(lambda: old.rows() == list(range(1, row + 2)))
         self.assertEqual(old.lost(), [])
 
+    def test_so_it_may_after_a_change_of_the_directory(self):
+        old = self.static("/1", backup={"interval": "1h"}).run()
+        self.succeeds(old, "backup", "sync")
+        self.assertTrue(old.add(2))
+        new = self.static()
+        new.words[4:] = ["sh", "-c", f"cd {static_app().parent} && exec ./app {new.file} 0 /3"]
+        self.assertTrue(self.ends(new).logged("is linked statically"))
+
     def test_a_request_may_read_first_in_the_container_without_the_lease(self):
         old, new = self.overtaken()
         for row in 2, 3, 4:

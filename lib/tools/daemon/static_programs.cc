@@ -37,14 +37,28 @@ bool file_contains(const std::string& path, std::string_view wanted) {
   }
 }
 
+// A variable that the environment lacks is taken for the script's own directory, as in `$(dirname $0)/app`.
+std::string with_variable(std::string name, const std::string& script_directory) {
+  if (!name.starts_with('$')) return name;
+  const size_t end = std::min(name.find('/'), name.size());
+  const char* const value = secure_getenv(name.substr(1, end - 1).c_str());
+  return name.replace(0, end, value ? value : script_directory);
+}
+
 void add_shell_words(const std::string& text, const std::string& directory, std::deque<CommandWord>& words) {
   std::istringstream lines(text);
+  std::string before, entered;
   for (std::string line; std::getline(lines, line);) {
     std::erase_if(line, [](char c) { return std::string_view("\"'{}").find(c) != std::string_view::npos; });
     std::ranges::replace_if(
         line, [](char c) { return std::string_view(";&|(`=").find(c) != std::string_view::npos; }, ' ');
     std::istringstream parts(line);
-    for (std::string word; parts >> word && !word.starts_with('#');) words.push_back({word, directory});
+    for (std::string word; parts >> word && !word.starts_with('#'); before = word) {
+      if (before == "cd") entered = std::filesystem::path(entered) / with_variable(word, directory);
+      words.push_back({word, directory});
+      if (!entered.empty() && word.find('/') != std::string::npos && !word.starts_with('$'))
+        words.push_back({std::filesystem::path(entered) / word, directory});
+    }
   }
 }
 
@@ -56,14 +70,8 @@ std::string text_of_shell_script(const std::string& path) {
   return is_script ? text : "";
 }
 
-// A variable that the environment lacks is taken for the script's own directory, as in `$(dirname $0)/app`.
 std::string file_named_by(const CommandWord& word) {
-  std::string name = word.text;
-  if (name.starts_with('$')) {
-    const size_t end = std::min(name.find('/'), name.size());
-    const char* const value = secure_getenv(name.substr(1, end - 1).c_str());
-    name.replace(0, end, value ? value : word.script_directory);
-  }
+  std::string name = with_variable(word.text, word.script_directory);
   if (name.ends_with(')')) name.pop_back();
   if (name.empty()) return "";
   std::string found = find_program(name);
