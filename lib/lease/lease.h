@@ -157,8 +157,8 @@ class Lease {
   virtual bool has_been_read() { return true; }
   // Whether the holder is quiet, and may not have noticed this node yet. A request would take seconds longer then.
   virtual bool is_holder_waking() { return false; }
-  // Whether another node holds the lease, and has renewed it after that time of Clock::boottime_ms().
-  virtual bool is_renewed_by_other(int64_t /*since_ms*/) { return false; }
+  // When another node that holds the lease has last renewed it, by Clock::boottime_ms(). 0: that is not known.
+  virtual int64_t renewed_by_other_ms() { return 0; }
   // Null where a coordinator or the configuration decides.
   virtual Membership* membership() { return nullptr; }
   // Takes a connection that began with kLeasePreface. `received` is what came behind that.

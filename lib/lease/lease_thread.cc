@@ -179,7 +179,9 @@ LeaseThread::View LeaseThread::backend_view() {
             .trouble = backend_->trouble(),
             .silent_ms = backend_->silent_ms(),
             .is_away = backend_->is_away(),
-            .has_been_read = backend_->has_been_read()};
+            .has_been_read = backend_->has_been_read(),
+            .is_holder_waking = backend_->is_holder_waking(),
+            .renewed_by_other_ms = backend_->renewed_by_other_ms()};
   if (Membership* const of_backend = backend_->membership()) {
     view.has_membership = true;
     view.lacks_majority = of_backend->lacks_majority();

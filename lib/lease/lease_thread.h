@@ -49,6 +49,8 @@ class LeaseThread final : public Lease, private Membership, private LeaseListene
   std::string will() override { return view_.will; }
   std::string trouble() override { return view_.trouble; }
   bool has_been_read() override { return view_.has_been_read; }
+  bool is_holder_waking() override { return view_.is_holder_waking; }
+  int64_t renewed_by_other_ms() override { return view_.renewed_by_other_ms; }
   Membership* membership() override { return view_.has_membership ? this : nullptr; }
   void accept(std::unique_ptr<Stream> stream, ByteView received) override;
 
@@ -68,6 +70,8 @@ class LeaseThread final : public Lease, private Membership, private LeaseListene
     int64_t silent_ms = 0;
     bool is_away = false;
     bool has_been_read = false;
+    bool is_holder_waking = false;
+    int64_t renewed_by_other_ms = 0;
     bool has_membership = false;
     bool lacks_majority = false;
     std::vector<Member> members{};

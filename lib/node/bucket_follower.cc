@@ -122,7 +122,7 @@ void BucketFollower::followed(const Result<std::optional<Epoch>>& outcome, int64
 // A candidate that finds the lease free is ready when it is the primary.
 void BucketFollower::look_whether_ready() {
   if (!has_followed_ || machine_.replica()->first_sync().is_ready() || is_asking_) return;
-  if (parts_.options.candidate && (!is_holder_another() || machine_.lease().backend().is_holder_waking())) return;
+  if (parts_.options.candidate && !is_holder_another()) return;
   const bool asks = has_own_commits_ && parts_.options.lease.promotes_on_write && parts_.options.candidate;
   if (asks && !std::exchange(has_asked_, true)) {
     is_asking_ = true;

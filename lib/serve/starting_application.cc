@@ -1,12 +1,15 @@
 #include "serve/starting_application.h"
 
+#include <algorithm>
+
 #include "config/primary_alone.h"
 #include "node/failover/role_requests.h"
 
 namespace litefs {
 namespace {
 
-// The holder may be dead, or in a long transaction. The application then reads what this node has.
+// From when the holder can have noticed the request. It may be dead, or in a long transaction. The application then
+// reads what this node has.
 constexpr int64_t kLeaseWaitMaxMs = 5000;
 // The other container's writers wait for so long, and for two handoffs. That is less than a usual busy timeout.
 constexpr int64_t kMigrationMs = 2000;
@@ -26,7 +29,8 @@ StartingApplication::Read StartingApplication::before_read() {
   const bool is_primary = node_.is_primary();
   {
     MutexLock lock(mutex_);
-    if (waits_until_ms_ != 0 && now_ms() >= waits_until_ms_) has_given_up_ = true;
+    const int64_t until_ms = std::max(waits_until_ms_, node_.requests().holder_waking_ms() + kLeaseWaitMaxMs);
+    if (waits_until_ms_ != 0 && now_ms() >= until_ms) has_given_up_ = true;
     if (has_given_up_) return Read::kAsksNoMore;
     if (waits_until_ms_ != 0) return Read::kWaits;
     if (is_primary) return Read::kGoesOn;

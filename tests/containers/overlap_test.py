@@ -401,6 +401,18 @@ class Quiet(ContainerCase):
         self.assertTrue(old.add(3))
         self.assertEqual((old.rows(), old.lost()), ([1, 2, 3], []))
 
+    def test_a_migration_that_reads_first_waits_until_it_is_noticed(self):
+        slow = {"lease": {**QUICK_LEASE, "bucket": {"ttl": "24s"}}, "backup": {"interval": "1h"}}
+        old = self.configured(**slow).run()
+        self.assertTrue(old.add(1))
+        self.succeeds(old, "backup", "sync")
+        self.assertTrue(old.add(2))
+        self.until_quiet()
+        new = self.configured(**slow)
+        new.words[4:] = ["sqlite3", "-bail", new.file, "BEGIN", ROWS, insert(3), "COMMIT"]
+        self.assertEqual(new.start(wait=False).end(), 0, new.log.read_text())
+        self.assertEqual(self.stored_rows(), [1, 2, 3])
+
     def test_its_successor_does_not_wait_for_one_that_died_long_ago(self):
         old = self.quiet()
         self.until_quiet()

@@ -96,9 +96,9 @@ class CoordinatorLease final : public Lease {
 
   bool is_holder_waking() override { return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms()); }
 
-  bool is_renewed_by_other(int64_t since_ms) override {
+  int64_t renewed_by_other_ms() override {
     const std::optional<LeasePeer>& holder = view_.state().holder;
-    return holder && holder->node != environment_.self.node && view_.written_ms() > since_ms;
+    return holder && holder->node != environment_.self.node ? view_.written_ms() : 0;
   }
 
   std::string trouble() override {

@@ -290,14 +290,16 @@ bool RoleRequests::has_last_primarys_end() {
 
 // As wait(). A holder's long transaction must not keep this node's readers behind a writer that waits.
 bool RoleRequests::wait_as_writer(int64_t max_ms, const std::function<bool()>& holds) {
-  const int64_t began_ms = parts_.env.clock.boottime_ms();
-  for (int64_t waited_ms = 0; waited_ms < max_ms && !is_stopping_;
-       waited_ms = parts_.env.clock.boottime_ms() - began_ms) {
-    if (wait(std::max(kKeptAfterMs - waited_ms, kTurnPauseMs), holds)) return true;
-    bool is_kept = false;
-    parts_.access.run(
-        [&] { is_kept = machine_.lease().backend().is_renewed_by_other(began_ms + kRenewalCountsAfterMs); });
-    if (!is_kept) continue;
+  Clock& clock = parts_.env.clock;
+  const int64_t until_ms = clock.boottime_ms() + max_ms;
+  for (int64_t awake_ms = clock.boottime_ms(); clock.boottime_ms() < until_ms && !is_stopping_;) {
+    int64_t renewed_ms = 0;
+    parts_.access.run([&] {
+      renewed_ms = machine_.lease().backend().renewed_by_other_ms();
+      if (machine_.lease().backend().is_holder_waking()) holder_waking_ms_ = awake_ms = clock.boottime_ms();
+    });
+    if (wait(kTurnPauseMs, holds)) return true;
+    if (clock.boottime_ms() < awake_ms + kKeptAfterMs || renewed_ms < awake_ms + kRenewalCountsAfterMs) continue;
     const Error kept(ErrorCode::kBusy, "another node keeps the lease, as for a long transaction or the halt lock");
     std::vector<LeaseDone> writers;
     {

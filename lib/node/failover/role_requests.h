@@ -29,6 +29,8 @@ class RoleRequests {
   // counts only its own sleeps, so each of its tries would wait anew. Such a call also fails after some seconds if the
   // holder is alive, and does not hand off.
   void promote_for_write(const LeaseDone& done, bool is_of_sqlite = false);
+  // When such a call has last found that a quiet holder may not have noticed this node yet. By Clock::boottime_ms().
+  int64_t holder_waking_ms() const { return holder_waking_ms_; }
   bool refuses_writers();
   bool is_joining();
   // Whether this node has become the primary without the store, and has not had the lease since.
@@ -79,6 +81,7 @@ class RoleRequests {
   const RoleParts parts_;
   RoleMachine& machine_;
   std::atomic<bool> is_stopping_{false};
+  std::atomic<int64_t> holder_waking_ms_{0};
   std::atomic<int> waiting_promotions_{0};
   std::atomic<int> waiting_commands_{0};  // that only a primary takes
   Mutex mutex_;                           // a leaf
