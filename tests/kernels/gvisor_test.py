@@ -138,6 +138,17 @@ class Gvisor(ServeCase):
         print(done.stdout.replace("[unittest]", "[inside]"))
         self.assertEqual(done.returncode, 0)
 
+    def test_a_static_program_is_warned_of_before_it_runs_untraced(self):
+        if not RUNSC:
+            self.skipTest("there is no runsc of 2024 or later")
+        program = self.top / "static"
+        subprocess.run(["cc", "-static", "-xc", "-o", program, "-"], check=True, text=True,
+                       input='char magic[] = "SQLite format 3"; int main() { return 7; }')
+        done = self.run_or_skip(RUNSC, LITEFS, "replicate", self.top / "app.db", f"file://{self.top}/store", "--",
+                                program)
+        self.assertRegex(done.stdout, "(?s)WARN a static program cannot be traced.*exec started")
+        self.assertEqual(done.returncode, 7)
+
     def test_a_command_is_held_back_if_its_node_has_another_mount_of_the_volume(self):
         if not RUNSC:
             self.skipTest("there is no runsc of 2024 or later")
