@@ -72,8 +72,8 @@ class Traced(ContainerCase):
 
     def test_a_migration_at_the_start_may_read_first(self):
         old = self.static("/1", backup={"interval": "1h"}).run()
+        self.succeeds(old, "backup", "sync")
         for row, before in (2, []), (4, ["sh", "-c", '"$@"; exit $?', "sh"]):
-            self.succeeds(old, "backup", "sync")
             self.assertTrue(old.add(row))
             self.ends(self.static(f"/{row + 1}", serves=False, before=before))
             until(lambda: old.rows() == list(range(1, row + 2)))
