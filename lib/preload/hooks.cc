@@ -500,7 +500,8 @@ bool may_replace(int directory, const char* path) {
   if (fd < 0) return true;
   const bool has_node = is_locked_by_node(fd, kSharedLockFirstByte, 1);
   const bool asks = has_node && look_up(fd, "", nullptr) == Served::kYes;
-  const bool may = !asks || ask_node(fd, "", {.kind = CommitRequest::Kind::kLocked}).is_accepted != 0;
+  const CommitRequest request{.kind = CommitRequest::Kind::kLocked, .offset_bytes = CommitRequest::kReplaces};
+  const bool may = !asks || ask_node(fd, "", request).is_accepted != 0;
   // Frames that the node has just fetched must not be laid over the other file.
   if (has_node && may) tell_node_of_close(fd);
   syscall(SYS_close, fd);

@@ -64,9 +64,11 @@ inline constexpr int kReadLocks = 5;
 struct CommitRequest {
   static constexpr uint32_t kVersion = 1;
   static constexpr size_t kNameBytesMax = 1024;
+  // In `offset_bytes` of kLocked: the process is about to put another file in the database's place.
+  static constexpr uint64_t kReplaces = 1;
   enum class Kind : uint32_t {
     kFrame = 1,    // with -wal: all pages are written, and `header` is withheld from `offset_bytes`
-    kLocked = 2,   // with the database: the process has its EXCLUSIVE lock, and is about to write it
+    kLocked = 2,   // with the database: the process has its EXCLUSIVE lock and will write it, or see kReplaces
     kWritten = 3,  // with the database: a transaction without a WAL has ended, and the process has no lock
     kBegin = 4,    // with -shm, or a database that is empty: the process wants to begin a transaction
     kHalt = 5,     // with the database: LiteFS's HALT lock, for as long as the connection stays

@@ -413,12 +413,16 @@ bool CommitServer::defers(const Call& call, const CommitRequest& request, const 
   // This transaction has read what may be old by now, and its lock would keep the node from catching up.
   if (request.kind == Kind::kFrame || request.kind == Kind::kWritten)
     return !node_.is_ready() && answer_quietly(CommitAnswer::kAskAgain);
-  promote_for(call, name, request.kind == Kind::kBegin);
+  promote_for(call, request, name);
   return true;
 }
 
-void CommitServer::promote_for(const Call& call, const std::string& name, bool has_read) {
-  const std::shared_ptr<Database> database = has_read ? node_.store().find(name) : nullptr;
+void CommitServer::promote_for(const Call& call, const CommitRequest& request, const std::string& name) {
+  using Kind = CommitRequest::Kind;
+  // These have no busy timeout that could take the wait over.
+  const bool is_of_command = request.kind == Kind::kHalt ||
+                             (request.kind == Kind::kLocked && request.offset_bytes == CommitRequest::kReplaces);
+  const std::shared_ptr<Database> database = request.kind == Kind::kBegin ? node_.store().find(name) : nullptr;
   const auto answer_writer = [=, this, read = database ? database->position() : Position()](const Status& promoted) {
     if (!promoted.ok() && !node_.is_stopping()) return answer(call, name, promoted);
     if (database && database->position().checksum != read.checksum) {
@@ -432,7 +436,7 @@ void CommitServer::promote_for(const Call& call, const std::string& name, bool h
     }
     send_answer(*call, {.free_until_ms = CommitAnswer::kAskAgain});
   };
-  node_.requests().promote_for_write(answer_writer, true);
+  node_.requests().promote_for_write(answer_writer, !is_of_command);
 }
 
 void CommitServer::answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms) {

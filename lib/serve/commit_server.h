@@ -59,7 +59,7 @@ class CommitServer {
   void answer_remover(const Call& call, const std::string& name);
   bool awaits_retry();
   bool update_kept_lease();
-  void promote_for(const Call& call, const std::string& name, bool has_read);
+  void promote_for(const Call& call, const CommitRequest& request, const std::string& name);
   void forward(const Call& call, const CommitRequest& request, const std::string& name, bool is_index);
   bool defers(const Call& call, const CommitRequest& request, const std::string& name);
   void answer(const Call& call, const std::string& name, const Status& outcome, int64_t free_until_ms = 0);

@@ -229,6 +229,20 @@ class Overlap(ContainerCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         until(lambda: old.rows() == [1, 3])
 
+    def test_a_halt_lock_or_a_replacement_waits_on_for_such_a_holder(self):
+        old, new = self.serving(), self.waiting()
+        held, built = self.top / "held", self.top / "built.db"
+        subprocess.run(["sqlite3", built, CREATE, insert(7)], check=True)
+        words = ["run", "-data", old.data, "-with-halt-lock-on", old.file, "--", "sh", "-c", f"touch {held}; exec cat"]
+        for command in ["-with-halt-lock-on", new.file, "--", "true"], ["--", "mv", built, new.file]:
+            held.unlink(missing_ok=True)
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                with subprocess.Popen([old.program, *words], stdin=subprocess.PIPE):
+                    until(held.exists)
+                    waiting = pool.submit(new.litefs, "run", *command)
+                    self.assertIn("locked", new.litefs("run", "--", "sqlite3", new.file, insert(2)).stderr)
+                self.assertEqual(waiting.result().returncode, 0, waiting.result().stderr)
+
     def test_a_static_program_is_told_to_set_a_busy_timeout_before_it_runs(self):
         program = self.top / "static"
         subprocess.run(["cc", "-nostdlib", "-static", "-xc", "-o", program, "-"], check=True, text=True,

@@ -16,6 +16,7 @@ from support.case import main
 from support.node import CREATE, LITEFS, WAL, insert, until
 
 UNTRACED = "cannot be traced"
+CAP_SYS_PTRACE = 19
 
 
 @functools.cache
@@ -223,6 +224,16 @@ class Traced(ContainerCase):
         old, _ = self.overtaken(before=self.as_other_user())
         self.assertTrue(old.add(2))
         self.assertEqual((status_of(old.process.pid, "Uid"), old.logged(UNTRACED)), ("0", 0))
+
+    def test_the_capability_lets_the_node_see_a_program_that_hides(self):
+        old = self.static("/1", "/hide", before=self.as_other_user())
+        old.prefix = []
+        self.succeeds(old.run(), "backup", "sync")
+        self.succeeds(self.waiting(), "promote")
+        if int(status_of(old.process.pid, "CapEff"), 16) >> CAP_SYS_PTRACE & 1:
+            self.assertTrue(old.add(2))
+        else:
+            old.until_logged(UNTRACED)
 
     def test_a_program_keeps_the_user_that_its_file_gives_it(self):
         self.succeeds(self.static("/1").run(), "backup", "sync")

@@ -292,9 +292,12 @@ bool RoleRequests::has_last_primarys_end() {
 bool RoleRequests::wait_as_writer(int64_t max_ms, const std::function<bool()>& holds) {
   Clock& clock = parts_.env.clock;
   const int64_t until_ms = clock.boottime_ms() + max_ms;
+  Epoch epoch;
   for (int64_t awake_ms = clock.boottime_ms(); clock.boottime_ms() < until_ms && !is_stopping_;) {
     int64_t renewed_ms = 0;
     parts_.access.run([&] {
+      if (epoch != machine_.lease_state().epoch) awake_ms = clock.boottime_ms();  // each holder has its time
+      epoch = machine_.lease_state().epoch;
       renewed_ms = machine_.lease().backend().renewed_by_other_ms();
       if (machine_.lease().backend().is_holder_waking()) holder_waking_ms_ = awake_ms = clock.boottime_ms();
     });

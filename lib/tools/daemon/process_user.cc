@@ -8,6 +8,8 @@
 #include <cerrno>
 #include <string>
 
+#include "env/capabilities.h"
+
 namespace litefs {
 namespace {
 
@@ -23,7 +25,8 @@ void keep_dumpable() {
 AsUserOf::AsUserOf(pid_t process, For purpose) : user_(getuid()), group_(getgid()) {
   struct stat owner {};
   if (geteuid() != 0 || stat(("/proc/" + std::to_string(process)).c_str(), &owner) != 0) return;
-  is_changed_ = owner.st_uid != user_ || owner.st_gid != group_;
+  is_changed_ = (owner.st_uid != user_ || owner.st_gid != group_) &&
+                (thread_capabilities().effective & capability_bit(CAP_SYS_PTRACE)) == 0;
   if (!is_changed_) return;
   keep_dumpable();
   if (purpose == For::kTracing) {

@@ -1,5 +1,5 @@
 // Lets a thread of root act as the user of another process. Root needs that to trace the process, or to follow its
-// links under /proc, because containers lack CAP_SYS_PTRACE.
+// links under /proc, unless it has CAP_SYS_PTRACE, as containers do not. With that it does nothing.
 //
 // Thread rule: made and destroyed by one thread, which it alone changes. The process's own user must be settled.
 #pragma once

@@ -208,10 +208,10 @@ Hold TracedWrites::at_first_lock(pid_t thread, uint64_t descriptor) {
     struct stat file {};
     if (fstat(found.get(), &file) != 0 || file.st_size != 0 || !files.is_open_for_writing(link)) return Then::kGoesOn;
     // VACUUM INTO attaches its file, and then refuses one that is not empty.
-    if (const std::string path = files.path_of(link); !files.find(kIndexSuffix).empty()) {
+    if (!files.find(kIndexSuffix).empty()) {
       MutexLock lock(mutex_);
       if (empty_files_.size() == kEmptyFilesMax) empty_files_.clear();
-      if (empty_files_.insert(path).second) return Then::kGoesOn;
+      if (empty_files_.emplace(file.st_ino, file.st_ctim.tv_nsec).second) return Then::kGoesOn;
     }
     return ask_to_begin(open_served(found, ""), "", is_void);
   };

@@ -15,6 +15,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "base/mutex.h"
 #include "tools/daemon/syscall_tracer.h"
@@ -51,7 +52,8 @@ class TracedWrites {
   std::atomic<bool> winds_down_{false};
   Mutex mutex_;                                                            // a leaf
   std::map<std::string, int64_t> reads_free_until_ms_ GUARDED_BY(mutex_);  // by the wal-index's path
-  std::set<std::string> empty_files_ GUARDED_BY(mutex_);                   // that have been locked once
+  // Those that have been locked once, by inode and the nanoseconds of its change.
+  std::set<std::pair<uint64_t, int64_t>> empty_files_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs
