@@ -26,6 +26,13 @@ def free_mb(node: Node) -> int:
     return shutil.disk_usage(node.data).free // MB
 
 
+def settled_mb(node: Node) -> int:
+    """What the archive and its change log take, once the disk has no more. A WAL's size is 0 before its room is free."""
+    files = [*node.data.glob(f"db/{ARCHIVE}"), *node.data.glob(f"meta/{ARCHIVE}/log/*")]
+    kept = sum(file.stat().st_size for file in files)
+    return -(-kept // MB) if shutil.disk_usage(node.data).used < kept + MB else 0
+
+
 class RoomCase(FilesCase):
     def give_disk(self, node: Node, megabytes: int) -> None:
         """For data.dir. The files lie elsewhere."""
@@ -96,8 +103,7 @@ class OneNode(RoomCase):
         self.addCleanup(node.start().kill)
         self.upload(node, "store", os.urandom(20 * MB))
         sync(node)
-        until(lambda: not any(wal.stat().st_size for wal in node.data.glob(f"*/{ARCHIVE}-wal")))
-        resize(node, 200 - free_mb(node) + 16)
+        resize(node, until(lambda: settled_mb(node)) + 16)
         return node
 
     def assert_backed_up(self, node: Node, name: str) -> None:
