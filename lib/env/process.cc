@@ -226,12 +226,20 @@ std::string pid_namespace() {
 
 std::string process_name(int pid) { return name_process(std::to_string(pid)).command; }
 
-int64_t status_number(int pid, const std::string& field) {
-  std::ifstream status("/proc/" + std::to_string(pid) + "/status");
-  for (std::string line; std::getline(status, line);) {
-    if (line.starts_with(field + ":")) return std::strtoll(line.c_str() + field.size() + 1, nullptr, 10);
+std::vector<int64_t> field_numbers(const std::string& path, const std::string& field) {
+  std::ifstream file(path);
+  std::vector<int64_t> found;
+  for (std::string line; found.empty() && std::getline(file, line);) {
+    if (!line.starts_with(field + ":")) continue;
+    std::istringstream numbers(line.substr(field.size() + 1));
+    for (int64_t number = 0; numbers >> number;) found.push_back(number);
   }
-  return -1;
+  return found;
+}
+
+int64_t status_number(int pid, const std::string& field) {
+  const std::vector<int64_t> numbers = field_numbers("/proc/" + std::to_string(pid) + "/status", field);
+  return numbers.empty() ? -1 : numbers.front();
 }
 
 DatabaseUsers find_database_users(const std::set<std::string>& databases) {

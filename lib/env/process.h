@@ -52,6 +52,8 @@ struct ProcessStat {
 // `directory` lies under /proc.
 ProcessStat process_stat(const std::string& directory);
 
+// The numbers of that field in a file of /proc, such as `status` or `io`.
+std::vector<int64_t> field_numbers(const std::string& path, const std::string& field);
 // The first number of that field in the file `status` of a process or thread. -1: it is gone.
 int64_t status_number(int pid, const std::string& field);
 

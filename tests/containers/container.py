@@ -147,6 +147,13 @@ class ContainerCase(BackupCase):
         container.words = ["serve", "-config", container.config_file, "--", *container.app()]
         return container.configure(**sections)
 
+    def waiting(self):
+        """A container without an application, whose start leaves the lease alone."""
+        container = self.container()
+        container.words[3:] = []
+        until(container.start(wait=False).is_ready)
+        return container
+
     def stored_rows(self):
         return self.rows_in(self.restore("app.db"))
 

@@ -28,13 +28,6 @@ class Overlap(ContainerCase):
         self.succeeds(container, "backup", "sync")
         return container
 
-    def waiting(self):
-        """A container without an application, whose start leaves the lease alone."""
-        container = self.container()
-        container.words[3:] = []
-        until(container.start(wait=False).is_ready)
-        return container
-
     def test_a_program_without_the_library_gets_the_lease_back(self):
         old = self.serving(*BARE)
         for row in 2, 4:

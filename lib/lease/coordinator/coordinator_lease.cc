@@ -96,10 +96,7 @@ class CoordinatorLease final : public Lease {
 
   bool is_holder_waking() override { return is_candidate_ && failure_.empty() && view_.is_holder_waking(now_ms()); }
 
-  int64_t renewed_by_other_ms() override {
-    const std::optional<LeasePeer>& holder = view_.state().holder;
-    return holder && holder->node != environment_.self.node ? view_.written_ms() : 0;
-  }
+  int64_t renewed_by_other_ms() override { return is_anothers() ? view_.written_ms() : 0; }
 
   std::string trouble() override {
     if (!failure_.empty() || tenure_) return failure_;
@@ -140,12 +137,11 @@ class CoordinatorLease final : public Lease {
 
   int64_t now_ms() const { return environment_.clock.boottime_ms(); }
   bool holds() const { return tenure_ && !tenure_->successor; }
+  bool is_anothers() const { return view_.state().holder && view_.state().holder->node != environment_.self.node; }
   bool wants_lease() const { return is_candidate_ || view_.is_released_to_self(); }
 
   int64_t free_at_ms() const {
-    const std::optional<LeasePeer>& holder = view_.state().holder;
-    const bool is_anothers = holder && holder->node != environment_.self.node;
-    return std::max(view_.free_at_ms(listener_->highest_epoch()), is_anothers ? stands_back_until_ms_ : 0);
+    return std::max(view_.free_at_ms(listener_->highest_epoch()), is_anothers() ? stands_back_until_ms_ : 0);
   }
 
   void wake() {
@@ -180,8 +176,7 @@ class CoordinatorLease final : public Lease {
       if (tenure_->successor || tenure_->note) return write(std::nullopt);
     } else {
       if (wants_lease() && is_due(free_at_ms())) return acquire();
-      const bool is_anothers = view_.state().holder && view_.state().holder->node != environment_.self.node;
-      const bool stays_near = is_anothers && quiet_ms_ != 0 && !is_requesting_;
+      const bool stays_near = is_anothers() && quiet_ms_ != 0 && !is_requesting_;
       if (is_candidate_ && (view_.awaits_call() || (stays_near && is_due(call_at_ms_)))) return call_holder();
       if (is_due(read_at_ms_)) read();
     }

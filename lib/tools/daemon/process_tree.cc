@@ -8,7 +8,6 @@
 #include <fstream>
 #include <map>
 #include <set>
-#include <sstream>
 
 #include "env/process.h"
 
@@ -17,22 +16,10 @@ namespace {
 
 constexpr int64_t kKernelThreadFlag = 0x200000;  // PF_KTHREAD
 
-// The numbers in the file's line that begins with `label`.
-template <class Number>
-std::vector<Number> numbers_after(const std::string& label, const std::string& path) {
-  std::ifstream file(path);
-  std::vector<Number> found;
-  for (std::string line; found.empty() && std::getline(file, line);) {
-    if (!line.starts_with(label)) continue;
-    std::istringstream numbers(line.substr(label.size()));
-    for (Number number = 0; numbers >> number;) found.push_back(number);
-  }
-  return found;
-}
-
 // A process's pids, from the PID namespace of /proc down to its own.
 std::vector<pid_t> pids_in_namespaces(const std::string& directory) {
-  return numbers_after<pid_t>("NSpid:", directory + "/status");
+  const std::vector<int64_t> pids = field_numbers(directory + "/status", "NSpid");
+  return {pids.begin(), pids.end()};
 }
 
 std::vector<std::string> numbered_entries(const std::string& directory) {
@@ -121,13 +108,13 @@ bool ListedProcess::is_halted() const {
 }
 
 std::optional<uint32_t> ListedProcess::user() const {
-  const std::vector<uint32_t> ids = numbers_after<uint32_t>("Uid:", directory + "/status");
-  return ids.empty() ? std::nullopt : std::optional(ids.front());
+  const std::vector<int64_t> ids = field_numbers(directory + "/status", "Uid");
+  return ids.empty() ? std::nullopt : std::optional(static_cast<uint32_t>(ids.front()));
 }
 
 std::optional<uint64_t> ListedProcess::written_bytes() const {
-  const std::vector<uint64_t> bytes = numbers_after<uint64_t>("write_bytes:", directory + "/io");
-  return bytes.empty() ? std::nullopt : std::optional(bytes.front());
+  const std::vector<int64_t> bytes = field_numbers(directory + "/io", "write_bytes");
+  return bytes.empty() ? std::nullopt : std::optional(static_cast<uint64_t>(bytes.front()));
 }
 
 bool ListedProcess::runs_this_program() const {
