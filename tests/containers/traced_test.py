@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -16,6 +17,7 @@ from support.case import main
 from support.node import CREATE, LITEFS, WAL, insert, until
 
 UNTRACED = "cannot be traced"
+UNNAMED = "names no static program"
 CAP_SYS_PTRACE = 19
 
 
@@ -52,12 +54,6 @@ class Traced(ContainerCase):
         self.assertEqual(container.start(wait=False).end(), code, container.log.read_text())
         return container
 
-    def waiting(self):
-        container = self.container()
-        container.words[3:] = []
-        until(container.start(wait=False).is_ready)
-        return container
-
     def overtaken(self, **options):
         """A container with the row 1, and another that has taken the lease from it."""
         old = self.static("/1", **options).run()
@@ -87,6 +83,25 @@ class Traced(ContainerCase):
         new = self.static()
         new.words[4:] = ["sh", "-c", f"cd {static_app().parent} && exec ./app {new.file} 0 /3"]
         self.assertTrue(self.ends(new).logged("is linked statically"))
+
+    def test_so_it_may_behind_a_launcher(self):
+        old = self.static("/1", backup={"interval": "1h"}).run()
+        self.succeeds(old, "backup", "sync")
+        for row, program in (2, repr(str(static_app()))), (4, 'os.environ["APP"]'):
+            (self.top / "launch.py").write_text(f"import os, sys\nos.execv({program}, sys.argv)\n")
+            self.assertTrue(old.add(row))
+            new = self.static(f"/{row + 1}", serves=False)
+            new.environment["APP"] = str(static_app())
+            new.words[4:5] = [sys.executable, self.top / "launch.py"]
+            self.assertTrue(self.ends(new).logged("is linked statically"))
+            until(lambda: old.rows() == list(range(1, row + 2)))
+        self.assertEqual((old.lost(), new.logged(UNNAMED)), ([], 0))
+
+    def test_the_log_tells_beforehand_how_to_name_a_program(self):
+        self.succeeds(self.static("/1").run(), "backup", "sync")
+        self.assertRegex(self.ends(self.container("true")).log.read_text(), f"(?s){UNNAMED}.*exec started")
+        named = self.container("sh", "-c", f": {static_app()}; exec grep TracerPid /proc/self/status")
+        self.assertEqual((self.ends(named).logged(UNNAMED), named.logged("TracerPid:\t0")), (0, 0))
 
     def test_a_request_may_read_first_in_the_container_without_the_lease(self):
         old, new = self.overtaken()

@@ -11,17 +11,18 @@
 #include "preload/node_place.h"
 #include "tools/daemon/exec.h"
 #include "tools/daemon/preload.h"
+#include "tools/daemon/process_tree.h"
 #include "tools/daemon/process_user.h"
 #include "tools/daemon/program_file.h"
-#include "tools/daemon/static_programs.h"
 
 namespace litefs {
 namespace {
 
 // The node keeps the lease longer for a start that has not written yet, so it has to hear of the first write.
 constexpr std::chrono::seconds kTracedWithLease{2};
+// For so long, a start without the lease may still come to a static program that nothing names.
+constexpr std::chrono::seconds kExpectedFor{10};
 constexpr timespec kTracerMax{.tv_sec = 30, .tv_nsec = 0};
-constexpr size_t kKnownProgramsMax = 1000;
 constexpr size_t kNameBytesMax = 15;  // of a process
 
 std::vector<std::string> words_of(const ListedProcess& process) {
@@ -34,6 +35,11 @@ std::vector<std::string> words_of(const ListedProcess& process) {
 bool runs_litefs(const ListedProcess& process) {
   const AsUserOf user(process.pid);
   return process.runs_this_program();
+}
+
+bool runs_static_program(const ListedProcess& process, KnownPrograms& programs) {
+  const AsUserOf user(process.pid);
+  return programs.is_static(process.directory + "/exe");
 }
 
 // It stops its application without the lease.
@@ -77,7 +83,7 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
   for (const ExecCommand& command : commands) {
     for (const std::string& program : find_named_programs(command.argv)) {
       names_privileged_program = names_privileged_program || gives_privileges(program);
-      if (is_static_sqlite_program(program))
+      if (programs_.is_static(program))
         static_names_.insert(std::filesystem::path(program).filename().string().substr(0, kNameBytesMax));
     }
   }
@@ -86,6 +92,11 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
     return;
   }
   has_static_program_ = !static_names_.empty();
+  if (!has_static_program_ && lacks_lease()) {
+    expects_until_ = system_runtime().now() + kExpectedFor;
+    log_.info("the command names no static program; if it starts one, that waits for the lease only once it is seen")
+        .kv("to_avoid", "name it, as in: sh -c ': /path/to/program; exec launcher'");
+  }
   set_own_node(nodes.front().data_dir.c_str());
   if (nodes.size() > 1) set_own_nodes(list_of_data_dirs(nodes).c_str());
   writes_.emplace(TracedWrites::Settings{.reads_ask_until_ms = reads_ask_until_ms,
@@ -93,6 +104,7 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
                                          .cannot_see = std::bind_front(&ApplicationTracer::report, this)});
   auto tracer = std::make_unique<SyscallTracer>(
       SyscallTracer::Rules{.choose = std::bind_front(&ApplicationTracer::choose, this),
+                           .expects_program = std::bind_front(&ApplicationTracer::expects_program, this),
                            .at_call = std::bind_front(&TracedWrites::at_call, &*writes_),
                            .cannot_trace = std::bind_front(&ApplicationTracer::report, this)});
   MutexLock lock(mutex_);
@@ -135,7 +147,7 @@ std::vector<pid_t> ApplicationTracer::choose() {
       guarded.insert(process.directory);
     } else if (!is_litefs || std::ranges::count(words, kTracedWord) != 0) {
       // The command may not name it, as when a service manager starts it.
-      if (!is_litefs && process.pid != starting_ && runs_new_static_program(process))
+      if (!is_litefs && process.pid != starting_ && runs_static_program(process, programs_))
         static_names_.insert(process_name(process.pid));
       chosen.push_back(process.pid);
     }
@@ -144,17 +156,8 @@ std::vector<pid_t> ApplicationTracer::choose() {
   return has_static_program_ ? chosen : std::vector<pid_t>();
 }
 
-// Each program is looked at once, as the whole file may have to be read.
-bool ApplicationTracer::runs_new_static_program(const ListedProcess& process) {
-  const AsUserOf user(process.pid);
-  std::error_code unknown;
-  const std::string link = process.directory + "/exe", path = std::filesystem::read_symlink(link, unknown);
-  if (path.empty() || known_programs_.contains(path)) return false;
-  const bool is_static = is_static_sqlite_program(link);
-  if (known_programs_.size() == kKnownProgramsMax) known_programs_.clear();
-  // The process may have ended meanwhile, or have become another program.
-  if (std::filesystem::read_symlink(link, unknown) == path) known_programs_.insert(path);
-  return is_static;
+bool ApplicationTracer::expects_program() const {
+  return !has_static_program_ && system_runtime().now() < std::min(expects_until_, traces_until_);
 }
 
 // Other processes lose nothing by it, and the node's own copies always refuse.

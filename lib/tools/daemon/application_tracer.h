@@ -20,7 +20,7 @@
 
 #include "env/child_process.h"
 #include "node/node.h"
-#include "tools/daemon/process_tree.h"
+#include "tools/daemon/static_programs.h"
 #include "tools/daemon/syscall_tracer.h"
 #include "tools/daemon/traced_writes.h"
 
@@ -37,6 +37,7 @@ class ApplicationTracer {
   // Whether a node with these options has its application traced.
   static bool is_wanted(const Options& options);
 
+  KnownPrograms& programs() { return programs_; }
   // The node must live until remove().
   void add(Node& node);
   void remove(Node& node);
@@ -56,15 +57,16 @@ class ApplicationTracer {
  private:
   bool lacks_lease();
   std::vector<pid_t> choose();
-  bool runs_new_static_program(const ListedProcess& process);
+  bool expects_program() const;
   void report(pid_t process, const Error& why);
 
   const Log& log_;
+  KnownPrograms programs_;
   std::atomic<bool> has_static_program_{false};
   std::atomic<pid_t> starting_{0};  // /proc may not show its words yet
   // These are the tracer's own.
-  std::set<std::string> static_names_;    // as in /proc/PID/comm
-  std::set<std::string> known_programs_;  // their paths
+  std::set<std::string> static_names_;  // as in /proc/PID/comm
+  Runtime::TimePoint expects_until_;
   Runtime::TimePoint traces_until_;
   bool has_reported_ = false;
 

@@ -193,7 +193,7 @@ class Daemon {
     constexpr const char* kStaticText = "a command runs without the preloaded library";
     const bool must_load = writes_need_library(options);
     for (const ExecCommand& command : options.exec) {
-      for (const std::string& program : find_static_programs(command.argv)) {
+      for (const std::string& program : find_static_programs(command.argv, parts_.of_nodes.tracer.programs())) {
         (must_load ? log_.warning(kStaticText) : log_.info(kStaticText))
             .kv("why", static_program_notice(program, must_load));
       }

@@ -1,14 +1,15 @@
 #include "tools/daemon/static_programs.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <cstring>
 #include <deque>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <optional>
 #include <set>
 #include <sstream>
@@ -19,8 +20,12 @@
 namespace litefs {
 namespace {
 
-constexpr size_t kCommandWordsMax = 2000;
+constexpr size_t kCommandWordsMax = 4000;
 constexpr size_t kScriptBytesMax = size_t{64} << 10;
+// A larger script in another language is the application itself.
+constexpr size_t kLauncherBytesMax = size_t{16} << 10;
+constexpr std::array kLauncherEnds{".py", ".js", ".mjs", ".cjs", ".rb", ".pl", ".php", ".conf", ".ini", "Procfile"};
+constexpr size_t kKnownProgramsMax = 1000;
 
 struct CommandWord {
   std::string text;
@@ -51,7 +56,7 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
   for (std::string line; std::getline(lines, line);) {
     std::erase_if(line, [](char c) { return std::string_view("\"'{}").find(c) != std::string_view::npos; });
     std::ranges::replace_if(
-        line, [](char c) { return std::string_view(";&|(`=").find(c) != std::string_view::npos; }, ' ');
+        line, [](char c) { return std::string_view(";&|(`=[],").find(c) != std::string_view::npos; }, ' ');
     std::istringstream parts(line);
     for (std::string word; parts >> word && !word.starts_with('#'); before = word) {
       if (before == "cd") entered = std::filesystem::path(entered) / with_variable(word, directory);
@@ -62,22 +67,30 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
   }
 }
 
-// Empty: it is no shell script.
-std::string text_of_shell_script(const std::string& path) {
+bool is_named_as_launcher(const std::string& path) {
+  return std::ranges::any_of(kLauncherEnds, [&](const char* end) { return path.ends_with(end); });
+}
+
+// Empty: it is neither a shell script nor a launcher.
+std::string text_of_script(const std::string& path) {
   std::string text(kScriptBytesMax, '\0');
   text.resize(static_cast<size_t>(std::ifstream(path).read(text.data(), std::ssize(text)).gcount()));
-  const bool is_script = text.starts_with("#!") ? text.find("sh") < text.find('\n') : path.ends_with(".sh");
-  return is_script ? text : "";
+  const bool is_shells = text.starts_with("#!") ? text.find("sh") < text.find('\n') : path.ends_with(".sh");
+  const bool is_launcher = text.size() <= kLauncherBytesMax && (text.starts_with("#!") || is_named_as_launcher(path));
+  return is_shells || is_launcher ? text : "";
 }
 
 std::string file_named_by(const CommandWord& word) {
   std::string name = with_variable(word.text, word.script_directory);
-  if (name.ends_with(')')) name.pop_back();
+  name.erase(name.find_last_not_of(')') + 1);
   if (name.empty()) return "";
   std::string found = find_program(name);
-  if (found.empty() && (name.starts_with("./") || name.ends_with(".sh")))
+  if (found.empty() && (name.starts_with("./") || name.ends_with(".sh") || is_named_as_launcher(name)))
     found = find_program("./" + name, word.script_directory);
-  return found;
+  if (!found.empty()) return found;
+  // A launcher names a variable as in `os.environ["APP"]` or `process.env.APP`.
+  const char* const value = secure_getenv(name.substr(name.rfind('.') + 1).c_str());
+  return value && *value == '/' ? find_program(value) : "";
 }
 
 }  // namespace
@@ -92,11 +105,30 @@ bool is_static_sqlite_program(const std::string& path) {
   return (has("modernc.org/sqlite") || has("github.com/ncruces/go-sqlite3")) && !has("github.com/mattn/go-sqlite3");
 }
 
+KnownPrograms::Identity KnownPrograms::identity_of(const std::string& path) {
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0) return {};
+  return {file.st_dev, file.st_ino, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
+}
+
+bool KnownPrograms::is_static(const std::string& path) {
+  const Identity identity = identity_of(path);
+  if (identity == Identity()) return false;
+  if (MutexLock lock(mutex_); answers_.contains(identity)) return answers_.at(identity);
+  const bool answer = is_static_sqlite_program(path);
+  // A link in /proc leads to another file once its process has become another program.
+  if (identity_of(path) != identity) return answer;
+  MutexLock lock(mutex_);
+  if (answers_.size() == kKnownProgramsMax) answers_.clear();
+  return answers_[identity] = answer;
+}
+
 std::vector<std::string> find_named_programs(const std::vector<std::string>& argv) {
   std::deque<CommandWord> words;
   for (const std::string& word : argv) words.push_back({word, "."});
   for (size_t i = 1; i < argv.size(); ++i) {
-    if (argv[i - 1].starts_with('-') && argv[i - 1].ends_with('c')) add_shell_words(argv[i], ".", words);
+    if (argv[i - 1].starts_with('-') && (argv[i - 1].ends_with('c') || argv[i - 1] == "-e"))
+      add_shell_words(argv[i], ".", words);
   }
   std::set<std::string> seen;
   std::vector<std::string> found;
@@ -104,14 +136,14 @@ std::vector<std::string> find_named_programs(const std::vector<std::string>& arg
     const std::string path = file_named_by(words[i]);
     if (path.empty() || path.ends_with("litefs") || !seen.insert(path).second) continue;
     if (access(path.c_str(), X_OK) == 0) found.push_back(path);
-    add_shell_words(text_of_shell_script(path), std::filesystem::path(path).parent_path(), words);
+    add_shell_words(text_of_script(path), std::filesystem::path(path).parent_path(), words);
   }
   return found;
 }
 
-std::vector<std::string> find_static_programs(const std::vector<std::string>& argv) {
+std::vector<std::string> find_static_programs(const std::vector<std::string>& argv, KnownPrograms& known) {
   std::vector<std::string> found = find_named_programs(argv);
-  std::erase_if(found, std::not_fn(is_static_sqlite_program));
+  std::erase_if(found, [&](const std::string& path) { return !known.is_static(path); });
   return found;
 }
 

@@ -2,20 +2,39 @@
 // Thread rule: any thread that may wait for the disk.
 #pragma once
 
+#include <sys/types.h>
+
+#include <map>
 #include <string>
+#include <tuple>
 #include <vector>
 
+#include "base/mutex.h"
 #include "config/options.h"
 
 namespace litefs {
 
 // Whether the program has its own SQLite, and is linked statically or has that SQLite in pure Go.
 bool is_static_sqlite_program(const std::string& path);
-// The paths of the programs among a command's words, and among those of the shell scripts that it names. Nothing is
-// run, so this misses a path that a script computes.
+
+// Keeps the answers of is_static_sqlite_program(), which may have to read the whole file.
+class KnownPrograms {
+ public:
+  bool is_static(const std::string& path);
+
+ private:
+  using Identity = std::tuple<dev_t, ino_t, time_t, long>;  // with the time of the file's last change
+  static Identity identity_of(const std::string& path);
+
+  Mutex mutex_;  // a leaf
+  std::map<Identity, bool> answers_ GUARDED_BY(mutex_);
+};
+
+// The paths of the programs among a command's words, and among those of the scripts and launchers that it names.
+// Nothing is run, so this misses a path that a script computes.
 std::vector<std::string> find_named_programs(const std::vector<std::string>& argv);
 // Those of them for which is_static_sqlite_program() holds.
-std::vector<std::string> find_static_programs(const std::vector<std::string>& argv);
+std::vector<std::string> find_static_programs(const std::vector<std::string>& argv, KnownPrograms& known);
 
 // Whether writes can fail or be lost without the library.
 bool writes_need_library(const Options& options);

@@ -175,7 +175,9 @@ void SyscallTracer::run() {
   WakeTimer timer;
   if (!timer.exists()) rules_.cannot_trace(0, errno_error(errno, "create a timer"));
   Runtime::TimePoint chosen_at;
-  const auto next_choice = [&] { return chosen_at + (chosen_at < chooses_often_until_ ? kOftenEvery : kChooseEvery); };
+  const auto next_choice = [&] {
+    return chosen_at + (chosen_at < chooses_often_until_ || rules_.expects_program() ? kOftenEvery : kChooseEvery);
+  };
   for (uint64_t chosen = 0, settled = 0; !is_stopping_;) {
     const uint64_t round = round_;
     // A thread that was not traced yet may have started another, so a round ends with a choice that adds none.

@@ -49,6 +49,8 @@ class SyscallTracer {
   struct Rules {
     // The processes to trace now, or none. Those that they start are traced from their beginning.
     std::function<std::vector<pid_t>()> choose;
+    // Whether to choose often, as a process that has to be traced may start at any moment.
+    std::function<bool()> expects_program;
     // Null: the call goes on at once.
     std::function<Hold(const TracedCall&)> at_call;
     std::function<void(pid_t, const Error&)> cannot_trace;  // may be repeated

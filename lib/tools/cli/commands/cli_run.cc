@@ -173,7 +173,7 @@ Status set_preload(CliCall& call, const std::vector<Options>& of_stores) {
   }
   std::vector<std::string> variables = TRY(std::move(found));
   if (need == PreloadNeed::kRequired) {
-    for (const std::string& program : find_static_programs(call.words()))
+    for (KnownPrograms known; const std::string& program : find_static_programs(call.words(), known))
       call.err() << "litefs: warning: " << static_program_notice(program, true) << std::endl;
   }
   if (!of_stores.empty()) variables.push_back(data_dirs_variable(of_stores));

@@ -316,8 +316,8 @@ void examine_programs(Examination& exam) {
   if (!exam.options || !exam.options->program.serve.is_on) return;
   exam.ok("programs", std::string(kUnseenCloseText) + ": " + kUnseenCloseRemedy);
   const LibraryLack lack = describe_library_lack(writes_need_library(*exam.options));
-  for (const ExecCommand& command : exam.options->exec) {
-    for (const std::string& program : find_static_programs(command.argv)) {
+  for (KnownPrograms known; const ExecCommand& command : exam.options->exec) {
+    for (const std::string& program : find_static_programs(command.argv, known)) {
       const std::string what = "the preloaded library cannot reach the SQLite of " + program + ", so " + lack.effect;
       exam.warning("programs", what, lack.remedy);
     }
