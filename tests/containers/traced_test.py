@@ -101,7 +101,8 @@ class Traced(ContainerCase):
         self.succeeds(self.static("/1").run(), "backup", "sync")
         self.assertRegex(self.ends(self.container("true")).log.read_text(), f"(?s){UNNAMED}.*exec started")
         named = self.container("sh", "-c", f": {static_app()}; exec grep TracerPid /proc/self/status")
-        self.assertEqual((self.ends(named).logged(UNNAMED), named.logged("TracerPid:\t0")), (0, 0))
+        self.assertRegex(self.ends(named).log.read_text(), "TracerPid:\t[1-9]")
+        self.assertEqual(named.logged(UNNAMED), 0)
 
     def test_a_request_may_read_first_in_the_container_without_the_lease(self):
         old, new = self.overtaken()

@@ -27,9 +27,12 @@ def free_mb(node: Node) -> int:
 
 
 def settled_mb(node: Node) -> int:
-    """What the archive and its change log take, once the disk has no more. A WAL's size is 0 before its room is free."""
-    files = [*node.data.glob(f"db/{ARCHIVE}"), *node.data.glob(f"meta/{ARCHIVE}/log/*")]
-    kept = sum(file.stat().st_size for file in files)
+    """The size of the archive and its change log. 0 while the disk holds more, as a WAL that is being truncated."""
+    files = [node.data / "db" / ARCHIVE, *node.data.glob(f"meta/{ARCHIVE}/log/*")]
+    try:
+        kept = sum(file.stat().st_size for file in files)
+    except FileNotFoundError:
+        return 0
     return -(-kept // MB) if shutil.disk_usage(node.data).used < kept + MB else 0
 
 

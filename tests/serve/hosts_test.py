@@ -178,6 +178,16 @@ class Hosts(ServeCase):
         for words in ["program"], ["env", "A=1", program], ["sh", "-c", "true&&program"], ["outer"]:
             self.assertIn("program is linked statically", self.primary.litefs("run", "--", *words).stderr)
         self.assertEqual(self.primary.litefs("run", "--", "silent").stderr, "")
+        self.primary.environment["APP"] = str(program)
+        launchers = {"a.py": 'if call(["program", "-v"]): pass', "b.js": "spawn(process.env.APP).on(end)",
+                     "c.conf": "[program:a]\ncommand=program -v", "Procfile": "web: program -v",
+                     "code.py": "import program  # APP", "comment.js": '// "program"',
+                     "large.py": 'call("program")' + "\n" * 20_000}
+        for number, (name, text) in enumerate(launchers.items()):
+            (self.top / name).write_text(text)
+            self.assertEqual("statically" in self.primary.litefs("run", "--", "true", self.top / name).stderr,
+                             number < 4, name)
+        self.assertIn("statically", self.primary.litefs("run", "--", "true", "-e", "exec('program')").stderr)
         self.primary.stop()
         self.primary.configure(exec=[{"cmd": "outer"}]).start(wait=False)
         self.primary.until_logged("durability.at: response")

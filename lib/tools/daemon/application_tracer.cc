@@ -95,7 +95,7 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
   if (!has_static_program_ && lacks_lease()) {
     expects_until_ = system_runtime().now() + kExpectedFor;
     log_.info("the command names no static program; if it starts one, that waits for the lease only once it is seen")
-        .kv("to_avoid", "name it, as in: sh -c ': /path/to/program; exec launcher'");
+        .kv("to_avoid", "if there is one, name it, as in: sh -c ': /path/to/program; exec launcher'");
   }
   set_own_node(nodes.front().data_dir.c_str());
   if (nodes.size() > 1) set_own_nodes(list_of_data_dirs(nodes).c_str());

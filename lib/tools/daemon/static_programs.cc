@@ -20,11 +20,12 @@
 namespace litefs {
 namespace {
 
-constexpr size_t kCommandWordsMax = 4000;
+constexpr size_t kCommandWordsMax = 2000;
 constexpr size_t kScriptBytesMax = size_t{64} << 10;
 // A larger script in another language is the application itself.
 constexpr size_t kLauncherBytesMax = size_t{16} << 10;
 constexpr std::array kLauncherEnds{".py", ".js", ".mjs", ".cjs", ".rb", ".pl", ".php", ".conf", ".ini", "Procfile"};
+constexpr const char* kVariableLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
 constexpr size_t kKnownProgramsMax = 1000;
 
 struct CommandWord {
@@ -56,7 +57,7 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
   for (std::string line; std::getline(lines, line);) {
     std::erase_if(line, [](char c) { return std::string_view("\"'{}").find(c) != std::string_view::npos; });
     std::ranges::replace_if(
-        line, [](char c) { return std::string_view(";&|(`=[],").find(c) != std::string_view::npos; }, ' ');
+        line, [](char c) { return std::string_view(";&|(`=").find(c) != std::string_view::npos; }, ' ');
     std::istringstream parts(line);
     for (std::string word; parts >> word && !word.starts_with('#'); before = word) {
       if (before == "cd") entered = std::filesystem::path(entered) / with_variable(word, directory);
@@ -67,30 +68,67 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
   }
 }
 
+// What a line of a launcher may run: the command in a supervisor's file or a Procfile, its quoted texts, and the
+// variables that it reads. Its other words are code.
+std::string commands_in(const std::string& line, const std::string& path) {
+  if (line.starts_with("command") || path.ends_with("Procfile")) return line.substr(line.find_first_of("=:") + 1);
+  std::string commands;
+  for (size_t begin = 0, end = 0; (begin = line.find_first_of("\"'`", end)) != std::string::npos; ++end) {
+    end = line.find(line[begin], begin + 1);
+    if (end == std::string::npos) break;
+    commands += line.substr(begin + 1, end - begin - 1) + "\n";
+  }
+  size_t end = std::min(line.find("env"), line.find("ENV"));
+  for (size_t begin = 0; (begin = line.find_first_of(kVariableLetters, end)) != std::string::npos;) {
+    end = line.find_first_not_of(kVariableLetters, begin);
+    commands += "$" + line.substr(begin, end - begin) + "\n";
+  }
+  return commands;
+}
+
+void add_launcher_words(const std::string& text, const std::filesystem::path& path, std::deque<CommandWord>& words) {
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines >> std::ws, line);) {
+    if (!line.starts_with('#') && !line.starts_with(';') && !line.starts_with("//"))
+      add_shell_words(commands_in(line, path), path.parent_path(), words);
+  }
+}
+
 bool is_named_as_launcher(const std::string& path) {
   return std::ranges::any_of(kLauncherEnds, [&](const char* end) { return path.ends_with(end); });
 }
 
-// Empty: it is neither a shell script nor a launcher.
-std::string text_of_script(const std::string& path) {
-  std::string text(kScriptBytesMax, '\0');
-  text.resize(static_cast<size_t>(std::ifstream(path).read(text.data(), std::ssize(text)).gcount()));
-  const bool is_shells = text.starts_with("#!") ? text.find("sh") < text.find('\n') : path.ends_with(".sh");
-  const bool is_launcher = text.size() <= kLauncherBytesMax && (text.starts_with("#!") || is_named_as_launcher(path));
-  return is_shells || is_launcher ? text : "";
-}
+// The shell's words come first, so that no launcher uses up the limit.
+struct PendingWords {
+  std::deque<CommandWord> of_shells, of_launchers;
+
+  void add_script(const std::string& path) {
+    std::string text(kScriptBytesMax, '\0');
+    text.resize(static_cast<size_t>(std::ifstream(path).read(text.data(), std::ssize(text)).gcount()));
+    if (text.starts_with("#!") ? text.find("sh") < text.find('\n') : path.ends_with(".sh")) {
+      add_shell_words(text, std::filesystem::path(path).parent_path(), of_shells);
+    } else if (text.size() <= kLauncherBytesMax && (text.starts_with("#!") || is_named_as_launcher(path))) {
+      add_launcher_words(text, path, of_launchers);
+    }
+  }
+
+  std::optional<CommandWord> take() {
+    std::deque<CommandWord>& words = of_shells.empty() ? of_launchers : of_shells;
+    if (words.empty()) return std::nullopt;
+    CommandWord word = std::move(words.front());
+    words.pop_front();
+    return word;
+  }
+};
 
 std::string file_named_by(const CommandWord& word) {
   std::string name = with_variable(word.text, word.script_directory);
-  name.erase(name.find_last_not_of(')') + 1);
+  if (name.ends_with(')')) name.pop_back();
   if (name.empty()) return "";
   std::string found = find_program(name);
   if (found.empty() && (name.starts_with("./") || name.ends_with(".sh") || is_named_as_launcher(name)))
     found = find_program("./" + name, word.script_directory);
-  if (!found.empty()) return found;
-  // A launcher names a variable as in `os.environ["APP"]` or `process.env.APP`.
-  const char* const value = secure_getenv(name.substr(name.rfind('.') + 1).c_str());
-  return value && *value == '/' ? find_program(value) : "";
+  return found;
 }
 
 }  // namespace
@@ -124,19 +162,21 @@ bool KnownPrograms::is_static(const std::string& path) {
 }
 
 std::vector<std::string> find_named_programs(const std::vector<std::string>& argv) {
-  std::deque<CommandWord> words;
-  for (const std::string& word : argv) words.push_back({word, "."});
+  PendingWords words;
+  for (const std::string& word : argv) words.of_shells.push_back({word, "."});
   for (size_t i = 1; i < argv.size(); ++i) {
-    if (argv[i - 1].starts_with('-') && (argv[i - 1].ends_with('c') || argv[i - 1] == "-e"))
-      add_shell_words(argv[i], ".", words);
+    const bool is_code = argv[i - 1].starts_with('-') && argv[i - 1].ends_with('c');
+    if (is_code) add_shell_words(argv[i], ".", words.of_shells);
+    if (is_code || argv[i - 1] == "-e") add_launcher_words(argv[i], "./", words.of_launchers);
   }
   std::set<std::string> seen;
   std::vector<std::string> found;
-  for (size_t i = 0; i < words.size() && i < kCommandWordsMax; ++i) {
-    const std::string path = file_named_by(words[i]);
+  for (size_t count = 0; const std::optional<CommandWord> word = words.take();) {
+    if (++count > kCommandWordsMax) break;
+    const std::string path = file_named_by(*word);
     if (path.empty() || path.ends_with("litefs") || !seen.insert(path).second) continue;
     if (access(path.c_str(), X_OK) == 0) found.push_back(path);
-    add_shell_words(text_of_script(path), std::filesystem::path(path).parent_path(), words);
+    words.add_script(path);
   }
   return found;
 }

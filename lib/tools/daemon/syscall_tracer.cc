@@ -28,6 +28,8 @@ constexpr std::chrono::milliseconds kChooseEvery{200};
 // For so long after a process has left, as its next program may not wait.
 constexpr std::chrono::seconds kOftenFor{1};
 constexpr std::chrono::milliseconds kOftenEvery{5};
+// Most starts have no program to trace, and must not pay much for the search.
+constexpr int kIdlePerChoice = 10;
 constexpr std::chrono::seconds kSettleMax{3};
 // waitid() has no time limit, and may miss a signal that comes just before it. So a timer repeats the signal.
 constexpr int kWakeSignal = SIGURG;
@@ -175,8 +177,11 @@ void SyscallTracer::run() {
   WakeTimer timer;
   if (!timer.exists()) rules_.cannot_trace(0, errno_error(errno, "create a timer"));
   Runtime::TimePoint chosen_at;
-  const auto next_choice = [&] {
-    return chosen_at + (chosen_at < chooses_often_until_ || rules_.expects_program() ? kOftenEvery : kChooseEvery);
+  std::chrono::nanoseconds choice_took{0};
+  const auto next_choice = [&]() -> Runtime::TimePoint {
+    if (chosen_at < chooses_often_until_) return chosen_at + kOftenEvery;
+    if (!rules_.expects_program()) return chosen_at + kChooseEvery;
+    return chosen_at + std::clamp<std::chrono::nanoseconds>(kIdlePerChoice * choice_took, kOftenEvery, kChooseEvery);
   };
   for (uint64_t chosen = 0, settled = 0; !is_stopping_;) {
     const uint64_t round = round_;
@@ -185,8 +190,10 @@ void SyscallTracer::run() {
         round != settled && std::ranges::all_of(tracees_, [](const auto& each) { return each.second.is_settled; });
     const bool is_new_round = std::exchange(chosen, round) != round;
     if (may_settle || is_new_round || system_runtime().now() >= next_choice()) {
+      const Runtime::TimePoint began = system_runtime().now();
       const bool has_added = timer.exists() && choose();
       chosen_at = system_runtime().now();
+      choice_took = chosen_at - began;
       if (!has_added && (may_settle || is_leaving_)) {
         MutexLock lock(mutex_);
         settled_round_ = settled = round;
