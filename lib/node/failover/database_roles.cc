@@ -14,7 +14,6 @@ namespace {
 // To promote so many evicted databases takes about as long as the election.
 constexpr size_t kEvictedAtOnceMax = 256;
 constexpr std::chrono::milliseconds kClaimAgainAfter{1};
-constexpr int kClaimTriesMax = 100;
 
 }  // namespace
 
@@ -38,9 +37,15 @@ std::string DatabaseRoles::held_back() {
   return "";
 }
 
-bool DatabaseRoles::claim(const std::string& name) {
+bool DatabaseRoles::claim(const std::string& name, bool is_promotion) {
   MutexLock lock(mutex_);
-  return claimed_.insert(name).second;
+  return claimed_.emplace(name, is_promotion).second;
+}
+
+bool DatabaseRoles::is_being_promoted(const std::string& name) {
+  MutexLock lock(mutex_);
+  const auto found = claimed_.find(name);
+  return found != claimed_.end() && found->second;
 }
 
 void DatabaseRoles::release(const std::string& name) {
@@ -66,7 +71,7 @@ bool DatabaseRoles::is_reserved(const std::string& name) {
 
 Status DatabaseRoles::lend(const std::shared_ptr<Database>& database, Epoch epoch) {
   const Error busy(ErrorCode::kBusy, "its role is changing, or a commit of it is in doubt");
-  if (gate_.is_paused(database->name()) || !claim(database->name())) return busy;
+  if (gate_.is_paused(database->name()) || !claim(database->name(), false)) return busy;
   if (!database->exists() && is_reserved(database->name())) {
     release(database->name());
     return Error(ErrorCode::kBusy, "it is being created");
@@ -89,16 +94,16 @@ void DatabaseRoles::take_back(const std::shared_ptr<Database>& database) {
   release(database->name());
 }
 
-// The epoch is read under the claim, so that a demotion cannot pass the database meanwhile.
+// The epoch is read under the claim, so that a demotion cannot pass the database meanwhile. Another thread's
+// promotion is waited for, as a writer that has read would fail at the replica's lock.
 void DatabaseRoles::promote_now(const std::string& name) {
   const std::shared_ptr<Database> database = is_due() ? store_.find(name) : nullptr;
-  for (int tries = 0; database && is_primary() && is_due() && !database->captures() && tries < kClaimTriesMax;
-       ++tries) {
-    if (claim(name)) {
+  while (database && is_primary() && is_due() && (!database->captures() || is_being_promoted(name))) {
+    if (claim(name, true)) {
       if (const Epoch now = epoch(); now.value != 0) static_cast<void>(align(database, now).ok());  // align() reports
       return release(name);
     }
-    if (!database->is_resting()) return;  // it may be lent, and for long
+    if (!is_being_promoted(name)) return;  // it may be lent, and for long
     env_.runtime.sleep_for(kClaimAgainAfter);
   }
 }
@@ -117,7 +122,8 @@ Status DatabaseRoles::align() {
   std::vector<Status> outcomes(due.size());
   // An open database syncs its control file.
   share_out(env_.runtime, due.size(), [&](size_t i) {
-    if (!claim(due[i]->name())) return void(outcomes[i] = Error(ErrorCode::kBusy, "a replica has its turn to write"));
+    if (!claim(due[i]->name(), !due[i]->captures()))
+      return void(outcomes[i] = Error(ErrorCode::kBusy, "a replica has its turn to write"));
     outcomes[i] = align(due[i], epoch());
     release(due[i]->name());
   });

@@ -6,7 +6,6 @@
 
 #include <atomic>
 #include <map>
-#include <set>
 
 #include "base/repeat_log.h"
 #include "node/primary/commit_gate.h"
@@ -67,7 +66,8 @@ class DatabaseRoles {
  private:
   Status align(const std::shared_ptr<Database>& database, Epoch epoch);
   // False: another thread is changing its role, or it is lent.
-  bool claim(const std::string& name);
+  bool claim(const std::string& name, bool is_promotion);
+  bool is_being_promoted(const std::string& name);
   void release(const std::string& name);
   bool is_reserved(const std::string& name);
 
@@ -86,8 +86,8 @@ class DatabaseRoles {
   bool puts_off_evicted_ = false;
   std::atomic<Epoch> late_epoch_{};  // in which evicted databases are promoted after the node has begun to take writes
   RepeatLog repeats_;
-  Mutex mutex_;  // a leaf
-  std::set<std::string> claimed_ GUARDED_BY(mutex_);
+  Mutex mutex_;                                             // a leaf
+  std::map<std::string, bool> claimed_ GUARDED_BY(mutex_);  // with `is_promotion`
   std::map<std::string, int64_t> reserved_until_ns_ GUARDED_BY(mutex_);
 };
 
