@@ -44,8 +44,8 @@ constexpr KeyReference kKeyReferences[] = {
      "With `auto`, commands get the preloaded library, so that closing a database checkpoints it. With `true` they "
      "also cannot commit while the node is away. With `false` they get it only if commits wait or are forwarded."},
     {"serve.ptrace", kNewKey, "true", "",
-     "While another container has the lease, traces a static or pure Go application, so that its writes wait for the "
-     "lease."},
+     "Traces a static or pure Go application, so that it waits for the lease in a deploy, and for a switch to WAL "
+     "mode."},
     {"serve.max-wal-size", kNewKey, "64MB", "", "The size to which `litefs serve` limits a WAL. At least `1MB`."},
     {"data.dir", kLiteFsKey, "/var/lib/litefs", "with `serve.databases` or `serve.dir`, beside the databases",
      "Where the node stores its data. It must not be inside `fuse.dir`, or contain it."},

@@ -128,6 +128,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     environment.plain->bars_writers = [all = options.durability](const std::string& name) {
       return all.refuses_unguarded && all.of(name).waits();
     };
+    environment.plain->hold_transactions = env.hold_transactions;
     environment.plain->is_foreign_directory = !serve.dir.empty();
     environment.plain->parking_places = parked_databases_max(env.files);
   }

@@ -8,6 +8,7 @@
 //   /copy/PATH    closes the database, and overwrites it with that file
 //   /remove       closes and removes the database
 //   /read/PATH    reads that other database
+//   /busy         commits without a pause or a busy timeout, until the file is in WAL mode and a hundred times more
 //   /spin         starts threads that make system calls without a pause
 //   /hide         forbids others to trace this process
 #include <arpa/inet.h>
@@ -21,7 +22,7 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
-enum { kLineBytes = 4096, kBusyMs = 60000, kSpinners = 32, kCopyBytes = 1 << 30 };
+enum { kLineBytes = 4096, kBusyMs = 60000, kBusyCommits = 100, kSpinners = 32, kCopyBytes = 1 << 30 };
 
 static const char* path;
 static sqlite3* database;
@@ -75,9 +76,27 @@ static int read_other(const char* other) {
   return failed;
 }
 
+static int is_in_wal_mode(void) {
+  sqlite3_str* const answer = sqlite3_str_new(NULL);
+  run("PRAGMA journal_mode", answer);
+  char* const mode = sqlite3_str_finish(answer);
+  const int is_wal = mode && strcmp(mode, "wal") == 0;
+  sqlite3_free(mode);
+  return is_wal;
+}
+
+static int stay_busy(sqlite3_str* answer) {
+  int failed = run("CREATE TABLE IF NOT EXISTS busy(x); PRAGMA synchronous=OFF", answer);
+  sqlite3_busy_timeout(database, 0);
+  for (int left = kBusyCommits; left != 0 && !failed; left -= is_in_wal_mode())
+    failed = run("INSERT INTO busy VALUES(1)", answer);
+  return failed;
+}
+
 static int take_step(const char* step, sqlite3_str* answer) {
   if (strcmp(step, "/") == 0) return run("SELECT json_group_array(x) FROM (SELECT x FROM t ORDER BY x)", answer);
   if (strcmp(step, "/hide") == 0) return prctl(PR_SET_DUMPABLE, 0);
+  if (strcmp(step, "/busy") == 0) return stay_busy(answer);
   if (strcmp(step, "/spin") == 0) return start_spinning();
   if (strncmp(step, "/read/", strlen("/read/")) == 0) return read_other(step + strlen("/read"));
   if (step[1] > '9') return change_file(step);

@@ -104,12 +104,34 @@ class Traced(ContainerCase):
         self.assertRegex(self.ends(named).log.read_text(), "TracerPid:\t[1-9]")
         self.assertEqual(named.logged(UNNAMED), 0)
 
+    def test_a_first_start_needs_no_busy_timeout_at_the_switch_to_wal_mode(self):
+        self.ends(self.static("/busy", "/1", serves=False))
+        self.assertEqual(self.stored_rows(), [1])
+
+    def test_nor_does_it_under_another_lease(self):
+        container = self.static("/busy", "/1", serves=False, backup={"interval": "1h"})
+        container.config["lease"] = {"type": "static"}
+        self.ends(container.configure())
+        self.assertEqual(self.stored_rows(), [1])
+
     def test_a_request_may_read_first_in_the_container_without_the_lease(self):
         old, new = self.overtaken()
         for row in 2, 3, 4:
             self.assertTrue(old.add(row), row)
             self.succeeds(new, "promote")
         self.assertEqual(self.stored_rows(), [1, 2, 3, 4])
+
+    def test_so_it_may_while_its_node_becomes_the_primary(self):
+        old, new = self.overtaken()
+        slowed = subprocess.Popen(["strace", "-f", "-o", os.devnull, "--trace=fcntl", f"--trace-path={old.file}",
+                                   "--inject=fcntl:delay_enter=200ms", "-p", str(old.process.pid)],
+                                  stderr=subprocess.PIPE)
+        self.addCleanup(slowed.communicate)
+        self.addCleanup(slowed.terminate)
+        self.assertIn(b"attached", slowed.stderr.readline())
+        new.stop()
+        until(lambda: old.status()["role"] != "replica")
+        self.assertTrue(old.add(2))
 
     def test_no_handoff_fails_a_steady_writer(self):
         old, new = self.overtaken()

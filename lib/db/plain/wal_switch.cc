@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "db/files/open_files.h"
 #include "preload/protocol.h"
 #include "sqlite/journal.h"
 #include "sqlite/whole_database.h"
@@ -13,6 +14,7 @@ namespace litefs {
 namespace {
 
 constexpr int kSwitchTries = 100;
+constexpr int kHeldTries = 5000;  // for the transaction that is open when the others are held
 constexpr std::chrono::microseconds kSwitchPause{100};
 
 Error locked_by_connection() {
@@ -24,6 +26,7 @@ Error locked_by_connection() {
 Status WalSwitch::run() {
   TRY(check_settled());
   file_ = TRY(env_.files.open(paths_.database(), OpenMode::kReadWrite));
+  TRY(hold_transactions());
   TRY(file_->try_lock(kBriefLockByte, 1, LockKind::kShared));
   for (int tries = 1; !file_->try_lock(kPendingByte, 1, LockKind::kShared).ok() ||
                       !file_->try_lock(kSharedFirst, kSharedSize, LockKind::kShared).ok();
@@ -73,6 +76,27 @@ Status WalSwitch::check_settled() {
   const int64_t age_ms = env_.clock.wall_ms() - changed_ns / 1'000'000;
   if (age_ms < 0 || age_ms >= kSettledAfterMs) return {};
   return Error(ErrorCode::kBusy, "it is being written");
+}
+
+// Without the library and a busy timeout, a program fails at any lock of the node, and can leave half a schema.
+Status WalSwitch::hold_transactions() {
+  if (!env_.plain->hold_transactions || !settings_.may_switch) return {};
+  const Result<DatabaseHeader> header = read_database_header(*file_);
+  if (!header.ok() || header.value().is_wal()) return {};
+  // A connection that never lets go must not be slowed down again and again.
+  if (!TRY(wait_unlocked(1, kSwitchTries))) return locked_by_connection();
+  held_ = env_.plain->hold_transactions();
+  if (!held_ || TRY(wait_unlocked(kAllLockBytes, kHeldTries))) return {};
+  return TRY(file_->is_locked(kReservedByte, 1)) ? locked_by_connection() : Status();
+}
+
+// The bytes begin with PENDING. It takes no lock itself.
+Result<bool> WalSwitch::wait_unlocked(uint64_t lock_bytes, int tries_max) {
+  for (int tries = 1; TRY(file_->is_locked(kPendingByte, lock_bytes)); ++tries) {
+    if (tries == tries_max) return false;
+    env_.runtime->sleep_for(kSwitchPause);
+  }
+  return true;
 }
 
 // Of a file that is whole. Beside a WAL the file alone need not be.

@@ -35,6 +35,8 @@ class WalSwitch {
 
  private:
   Status check_settled();
+  Status hold_transactions();
+  Result<bool> wait_unlocked(uint64_t lock_bytes, int tries_max);
   Result<DatabaseHeader> read_header();
   Status lock_out_all();
   Status roll_back_journal() REQUIRES(capture_mutex);
@@ -44,6 +46,7 @@ class WalSwitch {
   const DatabasePaths& paths_;
   SuperJournal& super_;
   const Settings settings_;
+  std::shared_ptr<void> held_;  // as in PlainFiles::hold_transactions
   std::unique_ptr<File> file_;  // its locks end with it
 };
 

@@ -87,6 +87,8 @@ struct PlainFiles {
   FileChoice choice;
   // Whether the primary keeps writers without the preloaded library out of this database (sqlite/write_bar.h).
   std::function<bool(const std::string& name)> bars_writers = [](const std::string&) { return false; };
+  // While its result lives, a static application begins no transaction without a WAL. Both may be null.
+  std::function<std::shared_ptr<void>()> hold_transactions{};
   bool is_foreign_directory = false;       // DATA/db leads to the application's own
   std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
   std::atomic<bool> has_told_of_places{false};

@@ -42,6 +42,7 @@ struct NodeEnvironment {
   // Set by the program. A handoff calls it when the node takes no more writes, and has no writer's lock yet. It may
   // wait.
   std::function<void()> before_demotion{};
+  std::function<std::shared_ptr<void>()> hold_transactions{};  // as in PlainFiles
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

@@ -78,7 +78,9 @@ void ApplicationTracer::remove(Node& node) {
 
 void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const std::vector<Options>& nodes,
                               int64_t reads_ask_until_ms) {
-  if (std::ranges::none_of(nodes, is_wanted)) return;
+  const auto may_trace = [](const Options& node) { return node.program.serve.is_on && node.program.serve.may_trace; };
+  if (std::ranges::none_of(nodes, may_trace)) return;
+  const bool waits_for_lease = std::ranges::any_of(nodes, is_wanted);
   bool names_privileged_program = false;
   for (const ExecCommand& command : commands) {
     for (const std::string& program : find_named_programs(command.argv)) {
@@ -87,6 +89,8 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
         static_names_.insert(std::filesystem::path(program).filename().string().substr(0, kNameBytesMax));
     }
   }
+  if (!waits_for_lease && static_names_.empty()) return;
+  has_reported_ = !waits_for_lease;  // the report is about the lease
   if (const Status possible = SyscallTracer::check_system(); !possible.ok()) {
     if (!static_names_.empty()) report(0, possible.error());
     return;
@@ -97,9 +101,11 @@ void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const st
     log_.info("the command names no static program; if it starts one, that waits for the lease only once it is seen")
         .kv("to_avoid", "if there is one, name it, as in: sh -c ': /path/to/program; exec launcher'");
   }
-  set_own_node(nodes.front().data_dir.c_str());
-  if (nodes.size() > 1) set_own_nodes(list_of_data_dirs(nodes).c_str());
-  writes_.emplace(TracedWrites::Settings{.reads_ask_until_ms = reads_ask_until_ms,
+  if (waits_for_lease) set_own_node(nodes.front().data_dir.c_str());
+  if (waits_for_lease && nodes.size() > 1) set_own_nodes(list_of_data_dirs(nodes).c_str());
+  writes_.emplace(TracedWrites::Settings{.waits_for_lease = waits_for_lease,
+                                         .is_switching = [this] { return switches_ != 0; },
+                                         .reads_ask_until_ms = reads_ask_until_ms,
                                          .may_run_privileged = names_privileged_program || !has_static_program_,
                                          .cannot_see = std::bind_front(&ApplicationTracer::report, this)});
   auto tracer = std::make_unique<SyscallTracer>(
@@ -129,6 +135,13 @@ void ApplicationTracer::settle() {
   if (tracer) tracer->settle();
 }
 
+std::shared_ptr<void> ApplicationTracer::hold_transactions() {
+  ++switches_;
+  const std::shared_ptr<void> held(this, [this](void*) { --switches_; });
+  settle();
+  return has_static_program_ ? held : nullptr;
+}
+
 bool ApplicationTracer::lacks_lease() {
   MutexLock lock(mutex_);
   return !std::ranges::all_of(nodes_, &Node::is_primary);
@@ -137,7 +150,7 @@ bool ApplicationTracer::lacks_lease() {
 std::vector<pid_t> ApplicationTracer::choose() {
   const Runtime::TimePoint now = system_runtime().now();
   if (lacks_lease()) traces_until_ = now + kTracedWithLease;
-  if (now >= traces_until_) return {};
+  if (now >= traces_until_ && switches_ == 0) return {};
   std::vector<pid_t> chosen;
   std::set<std::string> guarded;  // directories
   for (const ListedProcess& process : descendants()) {

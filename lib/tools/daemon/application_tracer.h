@@ -5,6 +5,8 @@
 // Tracing begins before the node takes a writer's lock, and ends soon after the node has the lease. A seccomp filter
 // would need no such change, but it can never be removed, and would slow each transaction down for good.
 //
+// Under any lease, the application is also traced while the node switches a file to WAL mode (db/plain/wal_switch.h).
+//
 // Thread rule: start() and wind_down() by the main thread; the others by any thread.
 #pragma once
 
@@ -34,7 +36,7 @@ int run_when_traced(const char* const* command, std::ostream& err);
 class ApplicationTracer {
  public:
   explicit ApplicationTracer(const Log& log) : log_(log) {}
-  // Whether a node with these options has its application traced.
+  // Whether a node with these options has its application traced while it lacks the lease.
   static bool is_wanted(const Options& options);
 
   KnownPrograms& programs() { return programs_; }
@@ -53,6 +55,8 @@ class ApplicationTracer {
   void release_start(const ChildProcess& command);
   // Returns when all processes of the application are traced, if they have to be.
   void settle();
+  // As PlainFiles::hold_transactions.
+  std::shared_ptr<void> hold_transactions();
 
  private:
   bool lacks_lease();
@@ -63,6 +67,7 @@ class ApplicationTracer {
   const Log& log_;
   KnownPrograms programs_;
   std::atomic<bool> has_static_program_{false};
+  std::atomic<int> switches_{0};
   std::atomic<pid_t> starting_{0};  // /proc may not show its words yet
   // These are the tracer's own.
   std::set<std::string> static_names_;  // as in /proc/PID/comm

@@ -28,6 +28,8 @@ constexpr const char* kIndexSuffix = "-shm";
 constexpr size_t kSuffixBytes = 4;
 constexpr int kCheckpointLockByte = kWriteLockByte + 1;
 constexpr std::chrono::milliseconds kReplacementPause{250};
+constexpr std::chrono::milliseconds kSwitchPause{1};
+constexpr int64_t kSwitchMaxMs = 10'000;
 constexpr size_t kEmptyFilesMax = 1000;
 
 // A thread's view of files, as /proc has it.
@@ -138,16 +140,17 @@ Hold TracedWrites::at_call(const TracedCall& call) {
   const std::array<uint64_t, 6>& argument = call.arguments;
   const auto path = [&](size_t at) { return name_in(call, static_cast<uint64_t>(AT_FDCWD), argument[at]); };
   const auto path_below = [&](size_t at) { return name_in(call, argument[at], argument[at + 1]); };
+  if (call.number == SYS_fcntl) return at_lock(call);
+  if (call.number == SYS_execve) return run_program(path(0));
+  if (call.number == SYS_execveat) return run_program(path_below(0));
+  if (!settings_.waits_for_lease) return nullptr;
   switch (call.number) {
-    case SYS_fcntl: return at_lock(call);
     case SYS_openat: return (argument[2] & O_TRUNC) != 0 ? change_names({}, path_below(0)) : nullptr;
     case SYS_truncate: return change_names({}, path(0));
     case SYS_unlinkat: return change_names(path_below(0), {});
     case SYS_renameat: return change_names(path_below(0), path_below(2));
     case SYS_renameat2:
       return change_names(path_below(0), (argument[4] & RENAME_NOREPLACE) != 0 ? Name() : path_below(2));
-    case SYS_execve: return run_program(path(0));
-    case SYS_execveat: return run_program(path_below(0));
 #ifdef SYS_open
     case SYS_open: return (argument[1] & O_TRUNC) != 0 ? change_names({}, path(0)) : nullptr;
     case SYS_creat: return change_names({}, path(0));
@@ -167,9 +170,10 @@ Hold TracedWrites::at_lock(const TracedCall& call) {
     return nullptr;
   }
   if (lock.l_len != 1) return nullptr;
+  if (lock.l_type == F_RDLCK && lock.l_start == kPendingLockByte) return at_first_lock(call.thread, call.arguments[0]);
+  if (!settings_.waits_for_lease) return nullptr;
   const bool is_read_mark = lock.l_start >= kFirstReadLockByte && lock.l_start < kFirstReadLockByte + kReadLocks;
   if (lock.l_type == F_RDLCK && is_read_mark) return at_read(call.thread, call.arguments[0]);
-  if (lock.l_type == F_RDLCK && lock.l_start == kPendingLockByte) return at_first_lock(call.thread, call.arguments[0]);
   if (lock.l_type == F_WRLCK && lock.l_start == kCheckpointLockByte) checkpointer_ = call.thread;
   if (lock.l_type != F_WRLCK || lock.l_start != kWriteLockByte) return nullptr;
   return [files = ThreadFiles(call.thread), link = ThreadFiles::link_of(call.arguments[0]),
@@ -204,16 +208,22 @@ Hold TracedWrites::at_read(pid_t thread, uint64_t descriptor) {
 // Before a transaction without a WAL, which may make a database.
 Hold TracedWrites::at_first_lock(pid_t thread, uint64_t descriptor) {
   return [this, files = ThreadFiles(thread), link = ThreadFiles::link_of(descriptor)](IsVoid is_void) {
+    for (const int64_t until_ms = boottime_ms() + kSwitchMaxMs;
+         settings_.is_switching() && !is_void && boottime_ms() < until_ms;)
+      std::this_thread::sleep_for(kSwitchPause);
     const Descriptor found = files.follow(link);
     struct stat file {};
-    if (fstat(found.get(), &file) != 0 || file.st_size != 0 || !files.is_open_for_writing(link)) return Then::kGoesOn;
+    if (!settings_.waits_for_lease || fstat(found.get(), &file) != 0 || file.st_size != 0 ||
+        !files.is_open_for_writing(link))
+      return Then::kActs;
     // VACUUM INTO attaches its file, and then refuses one that is not empty.
     if (!files.find(kIndexSuffix).empty()) {
       MutexLock lock(mutex_);
       if (empty_files_.size() == kEmptyFilesMax) empty_files_.clear();
-      if (empty_files_.emplace(file.st_ino, file.st_ctim.tv_nsec).second) return Then::kGoesOn;
+      if (empty_files_.emplace(file.st_ino, file.st_ctim.tv_nsec).second) return Then::kActs;
     }
-    return ask_to_begin(open_served(found, ""), "", is_void);
+    ask_to_begin(open_served(found, ""), "", is_void);
+    return Then::kActs;
   };
 }
 

@@ -1,9 +1,10 @@
-// Stands in for the preloaded library (preload/hooks.h) in a traced program, as far as the lease goes. It holds the
-// same calls back, and asks the node the same questions:
+// Stands in for the preloaded library (preload/hooks.h) in a traced program. It holds the same calls back, and asks the
+// node the same questions:
 //
 //   the write lock of a transaction, and a lock of an empty database   wait for the lease
 //   a read lock, in a new container (serve/starting_application.h)      asks for it
 //   a database's removal, and its emptying or replacement               wait for the lease
+//   the first lock of a transaction without a WAL                       waits for the node's switch to WAL mode
 //
 // It finds the nodes as the library does, so set_own_node() comes first.
 // Thread rule: at_call() by the tracer's thread; wind_down() by any.
@@ -25,6 +26,8 @@ namespace litefs {
 class TracedWrites {
  public:
   struct Settings {
+    bool waits_for_lease = true;  // else only for the switch
+    std::function<bool()> is_switching;
     int64_t reads_ask_until_ms = 0;  // as in kReadsAskVariable
     // Whether a program that cannot be seen beforehand may be one that gives_privileges().
     bool may_run_privileged = false;
