@@ -343,6 +343,12 @@ Result<bool> has_classic_lock(File& file, uint64_t start, uint64_t length) {
   return TRY(LockKeeper::of_this_process())->test(file.fd(), file.path(), start, length);
 }
 
+Result<bool> has_exclusive_lock(File& file, uint64_t start, uint64_t length) {
+  struct flock lock = lock_request(start, length, LockKind::kShared);
+  if (fcntl(file.fd(), F_OFD_GETLK, &lock) != 0) return errno_error(errno, "look for locks on " + file.path());
+  return lock.l_type != F_UNLCK;
+}
+
 struct flock lock_request(uint64_t start, uint64_t length, LockKind kind) {
   struct flock lock = {};
   lock.l_type = static_cast<short>(kind == LockKind::kShared      ? F_RDLCK

@@ -36,6 +36,9 @@ bool are_lock_tests_partial();
 // Whether any process, this one included, has a classic lock in the range. This process's twins do not count.
 Result<bool> has_classic_lock(File& file, uint64_t start, uint64_t length);
 
+// Whether somebody else has an exclusive lock of either kind in the range. Takes none.
+Result<bool> has_exclusive_lock(File& file, uint64_t start, uint64_t length);
+
 // The argument of fcntl() for a range. Length 0 reaches to the end of any file.
 struct flock lock_request(uint64_t start, uint64_t length, LockKind kind);
 

@@ -11,6 +11,7 @@
 #include "db/capture/lineage.h"
 #include "db/files/companion_owners.h"
 #include "db/state/set_aside.h"
+#include "env/lock_kinds.h"
 #include "preload/protocol.h"
 #include "sqlite/header.h"
 
@@ -318,13 +319,11 @@ bool PlainSharing::is_lent() {
   return is_kept_out_of_wal() || is_kept_locked();
 }
 
+// To try a lock would fail a writer that has no busy timeout.
 bool PlainSharing::is_kept_locked() {
   if (!files_.file) return false;
-  static_cast<void>(files_.file->try_lock(kBriefLockByte, 1, LockKind::kShared).ok());
-  const bool is_free = files_.file->try_lock(kSharedFirst, 1, LockKind::kShared).ok() &&
-                       files_.file->try_lock(kSharedFirst, 1, LockKind::kNone).ok();
-  static_cast<void>(files_.file->try_lock(kBriefLockByte, 1, LockKind::kNone).ok());
-  return !is_free;
+  const Result<bool> is_locked = has_exclusive_lock(*files_.file, kSharedFirst, 1);
+  return !is_locked.ok() || is_locked.value();
 }
 
 bool PlainSharing::is_loan_lasting() {

@@ -83,8 +83,8 @@ Status WalSwitch::hold_transactions() {
   if (!env_.plain->hold_transactions || !settings_.may_switch) return {};
   const Result<DatabaseHeader> header = read_database_header(*file_);
   if (!header.ok() || header.value().is_wal()) return {};
-  // A connection that never lets go must not be slowed down again and again.
-  if (!TRY(wait_unlocked(1, kSwitchTries))) return locked_by_connection();
+  // A connection that never lets go must not be slowed down again and again. A new file is lent to it instead.
+  if (!is_new_ && !TRY(wait_unlocked(1, kSwitchTries))) return locked_by_connection();
   held_ = env_.plain->hold_transactions();
   if (!held_ || TRY(wait_unlocked(kAllLockBytes, kHeldTries))) return {};
   return TRY(file_->is_locked(kReservedByte, 1)) ? locked_by_connection() : Status();

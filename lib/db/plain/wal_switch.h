@@ -24,7 +24,7 @@ class WalSwitch {
     bool was_lent = false;
   };
   WalSwitch(CommittedState& state, SuperJournal& super, Settings settings)
-      : env_(state.env), paths_(state.paths), super_(super), settings_(settings) {}
+      : env_(state.env), paths_(state.paths), super_(super), settings_(settings), is_new_(!state.status.exists()) {}
 
   // Afterwards the file is a whole database in WAL mode, and stays so while this object holds its SHARED lock.
   // kNotFound: there is no file, or an empty one. kInvalid: it is no database. kUnsupported: it is in another
@@ -46,6 +46,7 @@ class WalSwitch {
   const DatabasePaths& paths_;
   SuperJournal& super_;
   const Settings settings_;
+  const bool is_new_;
   std::shared_ptr<void> held_;  // as in PlainFiles::hold_transactions
   std::unique_ptr<File> file_;  // its locks end with it
 };
