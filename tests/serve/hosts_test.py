@@ -181,12 +181,13 @@ class Hosts(ServeCase):
         self.primary.environment["APP"] = str(program)
         launchers = {"a.py": 'if call(["program", "-v"]): pass', "b.js": "spawn(process.env.APP).on(end)",
                      "c.conf": "[program:a]\ncommand=program -v", "Procfile": "web: program -v",
+                     "d.py": 'command = ["program", "-v"]',
                      "code.py": "import program  # APP", "comment.js": '// "program"',
                      "large.py": 'call("program")' + "\n" * 20_000}
         for number, (name, text) in enumerate(launchers.items()):
             (self.top / name).write_text(text)
             self.assertEqual("statically" in self.primary.litefs("run", "--", "true", self.top / name).stderr,
-                             number < 4, name)
+                             number < 5, name)
         self.assertIn("statically", self.primary.litefs("run", "--", "true", "-e", "exec('program')").stderr)
         self.primary.stop()
         self.primary.configure(exec=[{"cmd": "outer"}]).start(wait=False)

@@ -82,6 +82,7 @@ Status PlainStart::prepare() {
 
 Status PlainStart::start_with_file(WalSwitch& wal_mode) {
   const std::shared_ptr<WalPin> pin = TRY(WalPin::take(env_.files, *env_.runtime, paths_.database()));
+  wal_mode.release_transactions();
   // The pin of a file with a rollback journal would keep all writers out for good.
   TRY(wal_mode.check_same_file(pin->file_as_left()));
   files_.pin = pin;

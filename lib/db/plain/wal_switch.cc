@@ -15,6 +15,8 @@ namespace {
 
 constexpr int kSwitchTries = 100;
 constexpr int kHeldTries = 5000;  // for the transaction that is open when the others are held
+// A connection that never lets go must not hold up the others again and again.
+constexpr int64_t kHoldAgainAfterNs = 10'000'000'000;
 constexpr std::chrono::microseconds kSwitchPause{100};
 
 Error locked_by_connection() {
@@ -83,16 +85,17 @@ Status WalSwitch::hold_transactions() {
   if (!env_.plain->hold_transactions || !settings_.may_switch) return {};
   const Result<DatabaseHeader> header = read_database_header(*file_);
   if (!header.ok() || header.value().is_wal()) return {};
-  // A connection that never lets go must not be slowed down again and again. A new file is lent to it instead.
-  if (!is_new_ && !TRY(wait_unlocked(1, kSwitchTries))) return locked_by_connection();
+  if (!TRY(wait_unlocked(kSwitchTries)) && env_.clock.monotonic_ns() < env_.plain->holds_again_ns)
+    return locked_by_connection();
   held_ = env_.plain->hold_transactions();
-  if (!held_ || TRY(wait_unlocked(kAllLockBytes, kHeldTries))) return {};
+  if (!held_ || TRY(wait_unlocked(kHeldTries))) return {};
+  env_.plain->holds_again_ns = env_.clock.monotonic_ns() + kHoldAgainAfterNs;
   return TRY(file_->is_locked(kReservedByte, 1)) ? locked_by_connection() : Status();
 }
 
-// The bytes begin with PENDING. It takes no lock itself.
-Result<bool> WalSwitch::wait_unlocked(uint64_t lock_bytes, int tries_max) {
-  for (int tries = 1; TRY(file_->is_locked(kPendingByte, lock_bytes)); ++tries) {
+// It takes no lock itself.
+Result<bool> WalSwitch::wait_unlocked(int tries_max) {
+  for (int tries = 1; TRY(file_->is_locked(kPendingByte, kAllLockBytes)); ++tries) {
     if (tries == tries_max) return false;
     env_.runtime->sleep_for(kSwitchPause);
   }

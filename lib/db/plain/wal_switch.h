@@ -24,7 +24,7 @@ class WalSwitch {
     bool was_lent = false;
   };
   WalSwitch(CommittedState& state, SuperJournal& super, Settings settings)
-      : env_(state.env), paths_(state.paths), super_(super), settings_(settings), is_new_(!state.status.exists()) {}
+      : env_(state.env), paths_(state.paths), super_(super), settings_(settings) {}
 
   // Afterwards the file is a whole database in WAL mode, and stays so while this object holds its SHARED lock.
   // kNotFound: there is no file, or an empty one. kInvalid: it is no database. kUnsupported: it is in another
@@ -32,11 +32,13 @@ class WalSwitch {
   Status run() REQUIRES(capture_mutex);
   // After run(). kBusy: `opened` is another file, which has been renamed over the one that was switched.
   Status check_same_file(const FileInfo& opened);
+  // After run(), once the node has its wal-index: a static program may begin transactions again.
+  void release_transactions() { held_.reset(); }
 
  private:
   Status check_settled();
   Status hold_transactions();
-  Result<bool> wait_unlocked(uint64_t lock_bytes, int tries_max);
+  Result<bool> wait_unlocked(int tries_max);
   Result<DatabaseHeader> read_header();
   Status lock_out_all();
   Status roll_back_journal() REQUIRES(capture_mutex);
@@ -46,7 +48,6 @@ class WalSwitch {
   const DatabasePaths& paths_;
   SuperJournal& super_;
   const Settings settings_;
-  const bool is_new_;
   std::shared_ptr<void> held_;  // as in PlainFiles::hold_transactions
   std::unique_ptr<File> file_;  // its locks end with it
 };

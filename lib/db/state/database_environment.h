@@ -89,6 +89,7 @@ struct PlainFiles {
   std::function<bool(const std::string& name)> bars_writers = [](const std::string&) { return false; };
   // While its result lives, a static application begins no transaction without a WAL. Both may be null.
   std::function<std::shared_ptr<void>()> hold_transactions{};
+  std::atomic<int64_t> holds_again_ns{0};  // until then not for a file that stays locked, as a hold has been in vain
   bool is_foreign_directory = false;       // DATA/db leads to the application's own
   std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
   std::atomic<bool> has_told_of_places{false};

@@ -37,6 +37,8 @@ bool runs_litefs(const ListedProcess& process) {
   return process.runs_this_program();
 }
 
+bool may_trace(const Options& options) { return options.program.serve.is_on && options.program.serve.may_trace; }
+
 bool runs_static_program(const ListedProcess& process, KnownPrograms& programs) {
   const AsUserOf user(process.pid);
   return programs.is_static(process.directory + "/exe");
@@ -61,9 +63,8 @@ int run_when_traced(const char* const* command, std::ostream& err) {
 }
 
 bool ApplicationTracer::is_wanted(const Options& options) {
-  const ServeOptions& serve = options.program.serve;
-  return serve.is_on && serve.may_trace && options.lease.promotes_on_write && options.candidate &&
-         !options.takes_peers && !options.exec.empty() && !runs_on_primary_alone(options);
+  return may_trace(options) && options.lease.promotes_on_write && options.candidate && !options.takes_peers &&
+         !options.exec.empty() && !runs_on_primary_alone(options);
 }
 
 void ApplicationTracer::add(Node& node) {
@@ -78,7 +79,6 @@ void ApplicationTracer::remove(Node& node) {
 
 void ApplicationTracer::start(const std::vector<ExecCommand>& commands, const std::vector<Options>& nodes,
                               int64_t reads_ask_until_ms) {
-  const auto may_trace = [](const Options& node) { return node.program.serve.is_on && node.program.serve.may_trace; };
   if (std::ranges::none_of(nodes, may_trace)) return;
   const bool waits_for_lease = std::ranges::any_of(nodes, is_wanted);
   bool names_privileged_program = false;
@@ -154,6 +154,8 @@ std::vector<pid_t> ApplicationTracer::choose() {
   std::vector<pid_t> chosen;
   std::set<std::string> guarded;  // directories
   for (const ListedProcess& process : descendants()) {
+    // A guard knows its frozen application by that state, which tracing would change.
+    if (now >= traces_until_ && process.is_halted()) continue;
     const bool is_litefs = process.pid != starting_ && runs_litefs(process);
     const std::vector<std::string> words = is_litefs ? words_of(process) : std::vector<std::string>();
     if (guarded.contains(process.parent_directory) || is_guard(words)) {

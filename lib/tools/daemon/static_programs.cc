@@ -71,8 +71,9 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
 // What a line of a launcher may run: the command in a supervisor's file or a Procfile, its quoted texts, and the
 // variables that it reads. Its other words are code.
 std::string commands_in(const std::string& line, const std::string& path) {
-  if (line.starts_with("command") || path.ends_with("Procfile")) return line.substr(line.find_first_of("=:") + 1);
   std::string commands;
+  if (line.starts_with("command") || path.ends_with("Procfile"))
+    commands = line.substr(line.find_first_of("=:") + 1) + "\n";
   for (size_t begin = 0, end = 0; (begin = line.find_first_of("\"'`", end)) != std::string::npos; ++end) {
     end = line.find(line[begin], begin + 1);
     if (end == std::string::npos) break;

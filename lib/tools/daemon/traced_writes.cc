@@ -207,7 +207,8 @@ Hold TracedWrites::at_read(pid_t thread, uint64_t descriptor) {
 
 // Before a transaction without a WAL, which may make a database.
 Hold TracedWrites::at_first_lock(pid_t thread, uint64_t descriptor) {
-  return [this, files = ThreadFiles(thread), link = ThreadFiles::link_of(descriptor)](IsVoid is_void) {
+  return [this, files = ThreadFiles(thread), link = ThreadFiles::link_of(descriptor),
+          is_first_lock = false](IsVoid is_void) mutable {
     for (const int64_t until_ms = boottime_ms() + kSwitchMaxMs;
          settings_.is_switching() && !is_void && boottime_ms() < until_ms;)
       std::this_thread::sleep_for(kSwitchPause);
@@ -220,7 +221,9 @@ Hold TracedWrites::at_first_lock(pid_t thread, uint64_t descriptor) {
     if (!files.find(kIndexSuffix).empty()) {
       MutexLock lock(mutex_);
       if (empty_files_.size() == kEmptyFilesMax) empty_files_.clear();
-      if (empty_files_.emplace(file.st_ino, file.st_ctim.tv_nsec).second) return Then::kActs;
+      // The tracer may repeat this hold.
+      is_first_lock = is_first_lock || empty_files_.emplace(file.st_ino, file.st_ctim.tv_nsec).second;
+      if (is_first_lock) return Then::kActs;
     }
     ask_to_begin(open_served(found, ""), "", is_void);
     return Then::kActs;
