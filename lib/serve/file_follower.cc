@@ -132,7 +132,9 @@ uint64_t FileFollower::flush(const std::string& name, Runtime::TimePoint deadlin
   std::vector<std::string> awaited;
   for (; next != end; ++next) {
     auto& [each, pending] = *next;
-    if (!pending.reason.empty() && !is_last_chance) continue;
+    // The look that ends a file's trouble lets its writers in before it is over.
+    const bool may_be_mended = pending.is_running && !name.empty();
+    if (!pending.reason.empty() && !is_last_chance && !may_be_mended) continue;
     if (!pending.is_running && (!pending.is_awaited() || !name.empty())) set_due(each, pending, due);
     pending.awaited_by = flush;
     awaited.push_back(each);

@@ -35,8 +35,8 @@ class FileFollower {
   // Notes the files that were blank or unfit at the last look, and may have been written. That raises no event.
   void look_at_blank_files();
   // Looks at once at this file if it is noted, or at all if the name is empty, and waits for that until the deadline. A
-  // file that is reported as not replicated is left out, but for a primary's last chance: then each file is tried again
-  // and again for a moment. Answers the flush's number.
+  // file that is reported as not replicated is left out, unless it is named and a look at it is under way. At a
+  // primary's last chance, each file is tried again and again for a moment. Answers the flush's number.
   uint64_t flush(const std::string& name, Runtime::TimePoint deadline, bool is_last_chance);
   // Whether no file waits for a look, is unreplicated, or may become a database without an event.
   bool is_idle();

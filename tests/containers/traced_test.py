@@ -123,12 +123,7 @@ class Traced(ContainerCase):
 
     def test_so_it_may_while_its_node_becomes_the_primary(self):
         old, new = self.overtaken()
-        slowed = subprocess.Popen(["strace", "-f", "-o", os.devnull, "--trace=fcntl", f"--trace-path={old.file}",
-                                   "--inject=fcntl:delay_enter=200ms", "-p", str(old.process.pid)],
-                                  stderr=subprocess.PIPE)
-        self.addCleanup(slowed.communicate)
-        self.addCleanup(slowed.terminate)
-        self.assertIn(b"attached", slowed.stderr.readline())
+        self.slow_down(old, "fcntl", f"--trace-path={old.file}")
         new.stop()
         until(lambda: old.status()["role"] != "replica")
         self.assertTrue(old.add(2))

@@ -46,9 +46,10 @@ class LastClose(ServeCase):
         self.assertFalse(nodes[0].logged("ERROR"))
 
     def test_a_connection_goes_on_with_a_file_that_its_program_has_emptied(self):
-        """As Laravel's migrate:fresh does."""
+        """As Laravel's migrate:fresh does. With slow syncs, it commits before the node has finished with the file."""
         for sections in {}, {"durability": {"replicas": 1, "timeout": "1h"}}:
             nodes = self.pair(**sections)
+            self.slow_down(nodes[0], "fdatasync,fsync")
             # A file that is emptied during a checkpoint can get its pages back (docs/known-issues.md).
             until(lambda node=nodes[0]: (node.mount / "app.db-wal").stat().st_size == 0)
             self.run_rounds(nodes[0], f"""

@@ -21,6 +21,7 @@ import os
 import resource
 import signal
 import sqlite3
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -110,6 +111,14 @@ class Case(unittest.TestCase):
         done = node.litefs(*words)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
+
+    def slow_down(self, node, calls, *filters):
+        """From now on, each of these system calls of the node takes 200 ms more. `filters` are strace's."""
+        words = ["strace", "-f", "-o", os.devnull, f"--trace={calls}", f"--inject={calls}:delay_enter=200ms", *filters]
+        strace = subprocess.Popen([*words, "-p", str(node.process.pid)], stderr=subprocess.PIPE)
+        self.addCleanup(strace.communicate)
+        self.addCleanup(strace.terminate)
+        self.assertIn(b"attached", strace.stderr.readline())
 
     def assert_write_fails(self, connection):
         connection.execute("PRAGMA busy_timeout=20")
