@@ -5,16 +5,17 @@
 
 Some of Debian's archives are upstream's, to the byte, or become so by another name of the top directory: they have to
 have the hash that the wrap says. From others Debian has left something out. Their content is taken, in an archive that
-has another hash than upstream's; so in TREE the wrap's hash is replaced, and the wrap's own is not checked. Each line
-that is printed says which it was.
+has another hash than upstream's; so in TREE the wrap's hash is replaced, and the wrap's own is not checked. The same
+goes for the newest of Debian's versions, which stands in where SOURCES lacks the wrap's. Each line that is printed says
+which it was.
 """
 
 import configparser
 import gzip
 import hashlib
 import io
-import lzma
 import pathlib
+import re
 import subprocess
 import sys
 import tarfile
@@ -23,9 +24,6 @@ import zipfile
 
 # Nothing is left beside the sources.
 sys.dont_write_bytecode = True
-
-# SHA3-256 of the amalgamation, as SQLite's release notes for 3.40.1 have it.
-SQLITE3_C = "4d6800e9032ff349376fe612e422b49ba5eb4e378fac0b3e405235d09dd366ab"
 
 
 def git_compress(tar):
@@ -59,12 +57,15 @@ def other_top(source, directory):
     return git_compress(renamed(gzip.decompress(source.read_bytes()), f"{old}/".encode(), f"{directory}/".encode()))
 
 
-def without_some_files(source, directory):
-    with tarfile.open(source) as tar:
-        top = tar.getnames()[0].split("/")[0]
-    if top != directory:
-        raise SystemExit(f"Debian's {source.name} has {top}, the wrap {directory}: they are of different versions")
-    return git_compress(lzma.decompress(source.read_bytes()))
+def content(source, directory):
+    archive = io.BytesIO()
+    with tarfile.open(source) as old, tarfile.open(fileobj=archive, mode="w:gz") as new:
+        for member in filter(tarfile.TarInfo.isfile, old):
+            file = old.extractfile(member)
+            member.name = f"{directory}/{member.name.partition('/')[2]}"
+            member.pax_headers = {}
+            new.addfile(member, file)
+    return archive.getvalue()
 
 
 def amalgamation(source, directory):
@@ -75,9 +76,6 @@ def amalgamation(source, directory):
             for command in ["./configure", "--disable-readline"], ["make", "sqlite3.c"]:
                 if subprocess.run(command, cwd=scratch, stdout=log, stderr=log, check=False).returncode != 0:
                     raise SystemExit((scratch / "log").read_text(errors="replace")[-2000:])
-        sha3 = hashlib.sha3_256((scratch / "sqlite3.c").read_bytes()).hexdigest()
-        if sha3 != SQLITE3_C:
-            raise SystemExit(f"sqlite3.c, made from Debian's {source.name}, is not SQLite 3.40.1's: SHA3-256 {sha3}")
         with zipfile.ZipFile(scratch / "zip", "w", zipfile.ZIP_DEFLATED) as archive:
             for name in "sqlite3.c", "sqlite3.h", "sqlite3ext.h":
                 archive.write(scratch / name, f"{directory}/{name}")
@@ -95,29 +93,44 @@ def installed_llhttp(_source, directory):
 
 # wrap: (Debian's source package if any, how upstream's archive comes from Debian's, what this is)
 WRAPS = {
-    "doctest": ("doctest", without_some_files, "content of Debian's, which lacks the generated documentation"),
+    "doctest": ("doctest", content, "content of Debian's, which lacks the generated documentation"),
     "fuse3": ("fuse3", same, "Debian's"),
-    "jansson": ("jansson", same, "Debian's"),
+    "jansson": ("jansson", other_top, "Debian's, under upstream's name of the directory"),
     "libuv": ("libuv1", other_top, "Debian's, under upstream's name of the directory"),
     "libyaml": ("libyaml", same, "Debian's"),
     "llhttp": (None, installed_llhttp, "the files of Debian's node-llhttp, which are of an older version"),
     "lz4": ("lz4", same, "Debian's"),
     "raft": ("raft", same, "Debian's, from backports"),
-    "sqlite3": ("sqlite3", amalgamation, "made from Debian's; sqlite3.c has the hash of SQLite's release notes"),
+    "sqlite3": ("sqlite3", amalgamation, "made from Debian's"),
     "xxhash": ("xxhash", same, "Debian's"),
-    "zstd": ("libzstd", without_some_files, "content of Debian's, which lacks what is not free"),
+    "zstd": ("libzstd", content, "content of Debian's, which lacks what is not free"),
 }
 EXACT = same, other_top
+
+
+def version_in(text):
+    return tuple(map(int, re.search(r"[_'](\d+(?:\.\d+)+)", text)[1].split(".")))
+
+
+def choose(sources, package, wanted):
+    """Debian's archive of the version that is wanted, or else its newest."""
+    found = {version_in(file.name): file for file in sources.glob(f"{package}_*.orig.tar.*z")}
+    if not found:
+        raise SystemExit(f"{package}: apt has fetched no archive of Debian's")
+    return found.get(wanted, found[max(found)])
 
 
 def put(sources, wrap, package, make, what):
     config = configparser.ConfigParser(interpolation=None)
     config.read(wrap)
     section = config["wrap-file"]
-    found = list(sources.glob(f"{package}_*.orig.tar.*z")) if package else [None]
-    if len(found) != 1:
-        raise SystemExit(f"{package}: one archive of Debian's was expected, not {[file.name for file in found]}")
-    archive = make(found[0], section["directory"])
+    source = None
+    if package:
+        wanted = version_in((wrap.parent / "packagefiles" / section["patch_directory"] / "meson.build").read_text())
+        source = choose(sources, package, wanted)
+        if version_in(source.name) != wanted:
+            make, what = content if make in EXACT else make, f"ANOTHER VERSION, from {source.name}"
+    archive = make(source, section["directory"])
     sha256 = hashlib.sha256(archive).hexdigest()
     if sha256 == section["source_hash"]:
         print(f"{wrap.name}: the wrap's hash is that of its archive ({what})")

@@ -1,11 +1,12 @@
 # jansson: static, and not installed.
-project('jansson', 'c', version: '2.14', license: 'MIT')
+project('jansson', 'c', version: '2.15.1', license: 'MIT')
 
 configure_file(input: 'src/jansson_config.h.in', output: 'jansson_config.h',
-  configuration: {'json_inline': 'inline', 'json_have_long_long': 1, 'json_have_localeconv': 1,
-                  'json_have_atomic_builtins': 1, 'json_have_sync_builtins': 1,
+  configuration: {'json_inline': 'inline', 'json_have_long_long': 1, 'json_have_atomic_builtins': 1,
+                  'json_have_sync_builtins': 1,
                   'var': 'its'})  # a comment there has this one
-jansson_has = {'USE_URANDOM': 1}
+# The C library prints real numbers, as in the releases before dtoa.c.
+jansson_has = {'DTOA_ENABLED': 0, 'USE_URANDOM': 1}
 foreach name : ['ATOMIC_BUILTINS', 'CLOSE', 'ENDIAN_H', 'FCNTL_H', 'GETPID', 'GETTIMEOFDAY', 'OPEN', 'READ', 'SCHED_H',
                 'SCHED_YIELD', 'STDINT_H', 'SYS_PARAM_H', 'SYS_STAT_H', 'SYS_TIME_H', 'SYS_TYPES_H', 'UNISTD_H']
   jansson_has += {'HAVE_' + name: 1}
