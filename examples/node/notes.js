@@ -82,21 +82,17 @@ function ended(child) {
 async function main() {
   // Nodes that share a secret speak TLS, and let nobody else in. Both processes inherit it.
   process.env.LITEFS_SECRET = crypto.randomBytes(32).toString('hex');
-  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'litefs-notes-'));
-  try {
-    const address = await freeAddress();
-    const first = start('primary', writeConfig(directory, 'primary', address, address));
-    const second = start('replica', writeConfig(directory, 'replica', '127.0.0.1:0', address));
-    const ends = [ended(first), ended(second)];
-    first.on('message', (position) => second.send(position));
-    // A node that fails takes the other one with it.
-    first.on('exit', () => second.kill());
-    second.on('exit', () => first.connected && first.send('done'));
-    const codes = await Promise.all(ends);
-    return codes.every((code) => code === 0) ? 0 : 1;
-  } finally {
-    fs.rmSync(directory, { recursive: true });
-  }
+  using scratch = fs.mkdtempDisposableSync(path.join(os.tmpdir(), 'litefs-notes-'));
+  const address = await freeAddress();
+  const first = start('primary', writeConfig(scratch.path, 'primary', address, address));
+  const second = start('replica', writeConfig(scratch.path, 'replica', '127.0.0.1:0', address));
+  const ends = [ended(first), ended(second)];
+  first.on('message', (position) => second.send(position));
+  // A node that fails takes the other one with it.
+  first.on('exit', () => second.kill());
+  second.on('exit', () => first.connected && first.send('done'));
+  const codes = await Promise.all(ends);
+  return codes.every((code) => code === 0) ? 0 : 1;
 }
 
 const roles = { primary, replica };

@@ -104,7 +104,7 @@ def needs_debian(*packages):
 @functools.cache
 def npm_directory():
     trial.needs("npm", "npm", "--version")
-    return trial.npm_packages("drivers", "--ignore-scripts")
+    return trial.npm_packages("drivers")
 
 
 def node_module(name):
@@ -143,13 +143,14 @@ def ruby(_):
 
 
 def node_sqlite(_):
+    trial.needs("Node.js", "node", "--version")
     source = "const Database = require('node:sqlite').DatabaseSync;" + JAVASCRIPT
-    return [conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
+    return ["node", "-e", source]
 
 
 def better_sqlite3(_):
     source = f"const Database = require('{node_module('better-sqlite3')}');" + JAVASCRIPT
-    return [conda_runtime("node", "LITEFS_CONDA_NODE"), "-e", source]
+    return ["node", "-e", source]
 
 
 def bun(directory):

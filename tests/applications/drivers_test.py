@@ -1,7 +1,6 @@
 """A driver of docs/reference/drivers.md under `litefs run`, where commits wait and unguarded writers are refused.
 
-The argument is a function of drivers.py, or go_without_cgo. LITEFS_CONDA_PYTHON, LITEFS_CONDA_NODE and LITEFS_TEMPORAL
-may name programs.
+The argument is a function of drivers.py, or go_without_cgo. LITEFS_CONDA_PYTHON and LITEFS_TEMPORAL may name programs.
 """
 
 import os

@@ -2,14 +2,11 @@
 
 import json
 import secrets
-import shutil
 import sys
-from pathlib import Path
 
 import every_node
 import redmine
 import trial
-from support import sandbox
 
 PASSWORD = secrets.token_hex(16)
 
@@ -77,18 +74,8 @@ class Knex(every_node.EveryNodeTrial):
     tool = ("npm", "npm", "--version")
     environment = {"PASSWORD": PASSWORD}
 
-    @classmethod
-    def fetch(cls):
-        """Compiles the driver. Without the headers beside node, node-gyp would download them."""
-        prefix = Path(shutil.which("node")).resolve().parents[1]
-        if not (prefix / "include/node/node.h").exists():
-            sandbox.skip("node's headers are not installed (libnode-dev)")
-        trial.needs("Node.js 20 or later", "node", "-e", "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)")
-        cls.packages = trial.npm_packages("knex", CFLAGS="-O0", CXXFLAGS="-O0", npm_config_nodedir=prefix,
-                                          npm_config_build_from_source="true")
-
     def before_recipe(self):
-        (self.app / "node_modules").symlink_to(f"{self.packages.name}/node_modules")
+        self.link_node_js(self.packages)
 
     def log_in(self, browser):
         browser.cookies.clear()
@@ -110,5 +97,5 @@ class Knex(every_node.EveryNodeTrial):
 chosen = globals()[sys.argv[1]]
 trial.needs(*chosen.tool)
 if chosen is Knex:
-    Knex.fetch()
+    Knex.packages = trial.npm_packages("knex")
 trial.main()

@@ -41,7 +41,7 @@ class Drizzle(trial.FrameworkTrial):
     tool = ("npm", "npm", "--version")
 
     def before_recipe(self):
-        (self.app / "node_modules").symlink_to(f"{self.packages.name}/node_modules")
+        self.link_node_js(self.packages)
 
 
 class Go(trial.FrameworkTrial):
@@ -57,5 +57,5 @@ class Go(trial.FrameworkTrial):
 chosen = globals()[sys.argv[1]]
 trial.needs(*chosen.tool)
 if chosen is Drizzle:
-    Drizzle.packages = trial.npm_packages("drizzle", "--ignore-scripts")
+    Drizzle.packages = trial.npm_packages("drizzle")
 trial.main()

@@ -50,13 +50,12 @@ def needs(what, *words):
         sandbox.skip(f"{what} is not installed")
 
 
-def npm_packages(sample, *flags, **variables):
+def npm_packages(sample):
     """A temporary directory with the sample's node_modules. The sandbox has no network, so this comes before it."""
     directory = tempfile.TemporaryDirectory(prefix="litefs-")
     shutil.copy(SAMPLES / sample / "package.json", directory.name)
     os.chmod(directory.name, 0o755)
-    sandbox.command("env", *(f"{name}={value}" for name, value in variables.items()),
-                    "npm", "install", "--no-audit", "--no-fund", *flags, "--prefix", directory.name)
+    sandbox.command("npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", directory.name)
     return directory
 
 
@@ -114,6 +113,11 @@ class Machines(ServeCase):
         variables = [f"{name}={value}" for name, value in self.variables(self.top / "tmp").items()]
         return sandbox.command(*sandbox.without_capabilities(self.serve_user), "env", "-C", directory or self.app,
                                *variables, "sh", "-ec", script)
+
+    def link_node_js(self, packages):
+        """Gives the application npm_packages(), and the `node` of PATH in place of Debian's."""
+        (self.app / "node_modules").symlink_to(f"{packages.name}/node_modules")
+        (self.top / "bin/node").symlink_to(shutil.which("node"))
 
     def write_files(self):
         """Returns the recipe's commands."""

@@ -2,7 +2,7 @@
 HAProxy), and unreplicated behind HAProxy. Both clusters wait until the primary and one copy have synced a write.
 Needs root.
 
-It needs Debian's postgresql, haproxy and wrk, Node.js 22, and the npm package pg in NODE_PATH. The contenders take
+It needs Debian's postgresql, haproxy and wrk, Node.js 26, and the npm package pg in NODE_PATH. The contenders take
 turns. JSON lines with medians go to standard output. LITEFS_BIN names another build.
 """
 
@@ -21,7 +21,7 @@ from support import sandbox
 from support.node import LITEFS, new_port, until
 from web_sites import Standby, ask
 
-APPLICATION = ["node", "--no-warnings", str(Path(__file__).resolve().with_name("postgres_app.js"))]
+APPLICATION = ["node", str(Path(__file__).resolve().with_name("postgres_app.js"))]
 POSTGRES_SETTINGS = """
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''

@@ -1,17 +1,12 @@
 """The npm package in an empty folder, with node:sqlite and with better-sqlite3.
 
-Tools are fetched once, into the directory `npm-tools` beside LITEFS_DIST: a Node.js with node:sqlite from conda-forge,
-unless the one on PATH will do, and better-sqlite3 and TypeScript from npm.
+better-sqlite3 and TypeScript are fetched from npm once, into the directory `npm-tools` beside LITEFS_DIST.
 """
 
-import functools
 import json
-import os
-import re
 import shutil
 import tarfile
 import unittest
-from pathlib import Path
 
 from bindings import Case, copy_manual, main, new_directory, run
 from built_files import ARCH, DIST, built
@@ -29,7 +24,8 @@ export const arrived: Promise<boolean> = wait('app.db', position('app.db'));
 export const now: Role = role();
 export async function follow(signal: AbortSignal): Promise<builtin.Undone> {
   builtin.start({ data: { dir: 'data' } });
-  for await (const { changes } of await builtin.subscribe('app.db', { tables: ['t'], signal })) {
+  await using commits = await builtin.subscribe('app.db', { tables: ['t'], signal });
+  for await (const { changes } of commits) {
     // @ts-expect-error: a deleted row has none
     changes[0].after.x;
   }
@@ -49,24 +45,15 @@ def npm_install(*what, cwd, **options):
     return run("npm", "install", "--no-audit", "--no-fund", "--prefix", cwd, *what, cwd=cwd, **options)
 
 
-def fetched(name, fetch):
-    """A directory of TOOLS that `fetch` has filled."""
-    place = TOOLS / name
+def from_npm(*packages):
+    """The node_modules of a directory of TOOLS that has these NAME@VERSION."""
+    place = TOOLS / "+".join(packages).replace("/", "-")
     if not (place / "complete").exists():
         shutil.rmtree(place, ignore_errors=True)
-        TOOLS.mkdir(exist_ok=True)
-        fetch(place)
+        place.mkdir(parents=True)
+        npm_install(*packages, cwd=place)
         (place / "complete").touch()
-    return place
-
-
-def from_npm(name, *packages, **environment):
-    return fetched(name, lambda place: (place.mkdir(), npm_install(*packages, cwd=place, **environment)))
-
-
-@functools.cache
-def node_version():
-    return tuple(map(int, re.findall(r"\d+", run("node", "--version", cwd="/")))) if shutil.which("node") else ()
+    return place / "node_modules"
 
 
 def install(folder):
@@ -74,11 +61,16 @@ def install(folder):
 
 
 class Scenes:
-    """With `module`, and with `node` in `folder`, which the class sets up."""
+    """With the class's `module`."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = new_directory(cls.addClassCleanup)
+        install(cls.folder)
 
     def words(self, *arguments):
         shutil.copy(TOP / "tests/packages/npm_user.mjs", self.folder)
-        return self.node, "--no-warnings", self.folder / "npm_user.mjs", self.module, *arguments
+        return "node", self.folder / "npm_user.mjs", self.module, *arguments
 
     def play(self, *scene):
         self.assertEqual(run(*self.words(*scene), cwd=self.primary.directory), "")
@@ -128,37 +120,18 @@ class Scenes:
 class NodeSqliteTest(Scenes, Case):
     module = "litefs"
 
-    @classmethod
-    def setUpClass(cls):
-        cls.node = "node"
-        if node_version() < (22, 13):
-            if not shutil.which("micromamba"):
-                raise unittest.SkipTest("there is neither Node.js 22.13 nor micromamba")
-            cls.node = fetched("nodejs", lambda place: run(
-                "micromamba", "create", "-q", "-y", "-p", place, "--override-channels", "-c", "conda-forge",
-                "nodejs=22", cwd=TOOLS)) / "bin/node"
-        cls.folder = new_directory(cls.addClassCleanup)
-        install(cls.folder)
-
     def test_the_manuals_program_runs(self):
         copy_manual("docs/develop/node.md", self.folder / "manual.mjs")
-        self.assertRegex(run(self.node, "--no-warnings", "manual.mjs", cwd=self.folder), "^primary [0-9a-f/]{33}")
+        self.assertRegex(run("node", "manual.mjs", cwd=self.folder), "^primary [0-9a-f/]{33}")
 
 
 class BetterSqliteTest(Scenes, Case):
-    module, node = "litefs/better-sqlite3", "node"
+    module = "litefs/better-sqlite3"
 
     @classmethod
     def setUpClass(cls):
-        prefix = Path(os.path.realpath(shutil.which("node") or "/")).parent.parent
-        if not (prefix / "include/node/node.h").exists():
-            raise unittest.SkipTest("the headers of Node.js are not installed (libnode-dev)")
-        version = "11.10.0" if node_version() < (24,) else "12"
-        built = from_npm(f"better-sqlite3-node{node_version()[0]}", f"better-sqlite3@{version}", CFLAGS="-O0",
-                         CXXFLAGS="-O0", npm_config_nodedir=str(prefix), npm_config_build_from_source="true")
-        cls.folder = new_directory(cls.addClassCleanup)
-        install(cls.folder)
-        (cls.folder / "node_modules/better-sqlite3").symlink_to(built / "node_modules/better-sqlite3")
+        super().setUpClass()
+        (cls.folder / "node_modules/better-sqlite3").symlink_to(from_npm("better-sqlite3@13.3.0") / "better-sqlite3")
 
     def test_the_example_runs(self):
         shutil.copy(TOP / "examples/node/notes.js", self.folder)
@@ -201,16 +174,16 @@ class PackageTest(Case):
                       run("node", "-e", "require('./package').start()", cwd=self.top, fails=True))
 
     def test_typescript_accepts_its_code_and_its_users(self):
-        tools = from_npm("typescript", "typescript@5.6.3", "@types/node@22.15.3", "@types/better-sqlite3@7.6.13")
+        tools = from_npm("typescript@7.1.2", "@types/node@26.6.13", "@types/better-sqlite3@9.6.0")
         install(self.top)
-        shutil.copytree(tools / "node_modules", self.top / "node_modules", dirs_exist_ok=True, symlinks=True)
+        shutil.copytree(tools, self.top / "node_modules", dirs_exist_ok=True, symlinks=True)
         # tsc would read a module's declarations in place of its code.
         shutil.copytree(self.top / "node_modules/litefs", self.top / "source",
                         ignore=shutil.ignore_patterns("index.d.ts", "better-sqlite3.d.ts"))
         for name in ("user.mts", "user.cts"):
             (self.top / name).write_text(TYPED)
-        output = run("node", "node_modules/typescript/bin/tsc", "--strict", "--noEmit", "--checkJs", "--lib", "es2022",
-                     "--module", "node16", "--resolveJsonModule", "user.mts", "user.cts",
+        output = run("node", "node_modules/typescript/bin/tsc", "--strict", "--noEmit", "--checkJs", "--lib", "esnext",
+                     "--module", "nodenext", "--types", "node", "--resolveJsonModule", "user.mts", "user.cts",
                      *self.top.glob("source/*.js"), cwd=self.top)
         self.assertEqual(output, "")
 

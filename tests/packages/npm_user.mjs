@@ -213,6 +213,13 @@ const scenes = {
     controller.abort();
     await assert.rejects(whole.next(), { name: 'AbortError' });
     await fails('not_found', litefs.subscribe('other.db'));
+    let pending;
+    {
+      await using unread = await litefs.subscribe('app.db'); // if it stayed open, the process would not end
+      await using read = await litefs.subscribe('app.db');
+      pending = read.next();
+    }
+    assert.equal((await pending).done, true);
   },
 
   async abort() {
@@ -231,7 +238,7 @@ const scenes = {
   },
 
   async members() {
-    const second = spawn(process.execPath, ['--no-warnings', process.argv[1], moduleName, 'member', argument],
+    const second = spawn(process.execPath, [process.argv[1], moduleName, 'member', argument],
       { stdio: ['pipe', 'inherit', 'inherit'] });
     const [address, b] = [argument.split(',')[1], async () => (await litefs.members()).find((one) => one.name === 'b')];
     startMember('a');

@@ -46,13 +46,11 @@ MODULES_VARIABLE = "LITEFS_TEST_NODE_MODULES"
 
 
 def install_better_sqlite3(directory):
-    """Compiles the module, which has its own SQLite. The sandbox has no network, so this comes before it."""
+    """The module has its own SQLite. The sandbox has no network, so this comes before it."""
     os.chmod(directory, 0o755)
-    prefix = os.path.dirname(os.path.dirname(os.path.realpath(subprocess.getoutput("command -v node"))))
     subprocess.run(["cp", TOP / "examples/node/package.json", directory], check=True)
-    subprocess.run(["npm", "install", "--no-audit", "--no-fund"], cwd=directory, check=True, env={
-        **os.environ, "CFLAGS": "-O0", "CXXFLAGS": "-O0", "npm_config_build_from_source": "true",
-        "npm_config_nodedir": prefix, "npm_config_cache": f"{directory}/cache"})
+    subprocess.run(["npm", "install", "--no-audit", "--no-fund", "--cache", f"{directory}/cache"], cwd=directory,
+                   check=True)
 
 
 class Programs(ServeCase):
@@ -82,7 +80,7 @@ class Programs(ServeCase):
         (self.top / "app.js").write_text(NODE)
         self.write_and_read(f"NODE_PATH=${MODULES_VARIABLE} node app.js")
 
-    if not FULL:  # the module takes a minute to compile
+    if not FULL:  # the module comes from npm
         del test_node_js_with_better_sqlite3
 
     def test_a_statically_linked_program(self):

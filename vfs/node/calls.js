@@ -126,7 +126,8 @@ async function subscriptionOn(socket, signal) {
 
   onAbort(socket, signal, close);
   await next(); // no later commit can be missed
-  return Object.assign(transactions(), { close });
+  // A generator's own disposal would wait for a pending next(), and skip `finally` before the first one.
+  return Object.assign(transactions(), { close, [Symbol.asyncDispose]: async () => close() });
 }
 
 /**
@@ -148,9 +149,7 @@ function operationsOf(begin, checkedTimeout) {
   async function all(op, wait = {}, members = {}) {
     const socket = open(op, wait, members);
     onAbort(socket, wait.signal, () => socket.end());
-    const results = [];
-    for await (const result of resultsOn(socket, wait.signal)) results.push(result);
-    return results;
+    return Array.fromAsync(resultsOn(socket, wait.signal));
   }
 
   /** @param {Parameters<typeof all>} request */

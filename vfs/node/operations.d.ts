@@ -195,8 +195,8 @@ export interface Transaction {
   changes: Change[];
 }
 
-/** Leaving a `for await` loop closes it too. */
-export interface Subscription extends AsyncIterableIterator<Transaction> {
+/** Leaving a `for await` loop, or the scope of `await using`, closes it too. */
+export interface Subscription extends AsyncIterableIterator<Transaction>, AsyncDisposable {
   /** Ends the iteration, also while it waits. */
   close(): void;
 }
