@@ -2,12 +2,19 @@ project('liblitefs', 'cpp',
   version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
-  default_options: ['cpp_std=c++20', 'warning_level=3', 'buildtype=debugoptimized',
+  default_options: ['warning_level=3', 'buildtype=debugoptimized',
                     'default_library=both', 'b_lundef=false', 'b_ndebug=false',
                     'unity=on', 'unity_size=50'])
 
 cpp = meson.get_compiler('cpp')
-project_args = ['-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-fno-strict-aliasing']
+# An argument, as Debian 12's meson has no cpp_std=c++23. It comes after a parent's cpp_std; meson warns of '-std='.
+standard_arg = '--std=c++23'
+if not cpp.version().version_compare(cpp.get_id() == 'clang' ? '>=22' : '>=16') or not cpp.compiles('''#include <version>
+    static_assert(_GLIBCXX_RELEASE >= 16);''', args: standard_arg, name: 'libstdc++ of GCC 16')
+  error('liblitefs needs GCC 16, or clang 22 with the libstdc++ of GCC 16. This is @0@ @1@.'.format(cpp.get_id(),
+    cpp.version()))
+endif
+project_args = [standard_arg, '-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-fno-strict-aliasing']
 if cpp.get_id() == 'clang'
   project_args += '-Wthread-safety'
 endif
@@ -15,19 +22,18 @@ if get_option('planted_bugs')
   project_args += '-DLITEFS_PLANTED_BUGS'
 endif
 if get_option('precompiled_headers')
-  is_clang_22 = cpp.get_id() == 'clang' and cpp.version().version_compare('>=22')
-  if not is_clang_22 or get_option('optimization') != '0' or get_option('cold_optimization') == 's'
-    error('-Dprecompiled_headers=true needs clang 22 and -Doptimization=0.')
+  if cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('cold_optimization') == 's'
+    error('-Dprecompiled_headers=true needs clang and -Doptimization=0.')
   endif
-  # A precompiled header and all its users must agree in the first two. clang 22 warns of libstdc++ 12's stable_sort.
-  project_args += ['-fPIC', '-pthread', '-Wno-deprecated-declarations']
+  # A precompiled header and all its users must agree in these.
+  project_args += ['-fPIC', '-pthread']
 endif
 add_project_arguments(project_args, language: 'cpp')
 
 is_top = not meson.is_subproject()
 if not is_top
-  # The options cpp_std and cpp_eh may be the parent's. These arguments come after theirs; meson warns of '-std='.
-  add_project_arguments('--std=c++20', '-fexceptions', language: 'cpp')
+  # The option cpp_eh may be the parent's.
+  add_project_arguments('-fexceptions', language: 'cpp')
 endif
 
 # A subproject is only the library, unless its parent asks for more.
@@ -60,7 +66,10 @@ if with_program
   lz4_dep = dependency('liblz4', version: '>=1.9', include_type: 'system')
 endif
 if with_tests
-  doctest_dep = dependency('doctest', version: '>=2.4', include_type: 'system')
+  # Under clang, Debian's doctest includes <ciso646>, of which libstdc++ warns.
+  doctest_args = ['-Wno-cpp']
+  doctest_dep = declare_dependency(compile_args: doctest_args,
+    dependencies: dependency('doctest', version: '>=2.4', include_type: 'system'))
 endif
 
 # An application and liblitefs need one SQLite between them. So a static one is in programs, and not in liblitefs.so,

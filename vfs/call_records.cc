@@ -34,7 +34,7 @@ struct AsRow {
 
 // Whether JsonWriter writes the text without its escapes for bytes, which the packages do not undo.
 bool is_plain_text(std::string_view text) {
-  if (text.find(kReplacementCharacter) != std::string_view::npos) return false;
+  if (text.contains(kReplacementCharacter)) return false;
   for (size_t bytes = 0; !text.empty(); text.remove_prefix(bytes)) {
     bytes = utf8_length(text);
     if (bytes == 0) return false;

@@ -87,8 +87,7 @@ class Arguments {
  private:
   Result<const char*> keep(const char* member, const Json& value) {
     const std::string& text = texts_.emplace_back(value.text());
-    if (text.empty() || text.find('\0') != std::string::npos)
-      return wrong(member, "is no text, is empty, or has a zero byte");
+    if (text.empty() || text.contains('\0')) return wrong(member, "is no text, is empty, or has a zero byte");
     return text.c_str();
   }
 
@@ -183,7 +182,7 @@ Outcome address(Call& c) {
 
 Outcome add_member(Call& c) {
   std::string url = TRY(c.in.required("address"));
-  if (url.find("://") == std::string::npos) url.insert(0, "http://");
+  if (!url.contains("://")) url.insert(0, "http://");
   const litefs_members_request request{sizeof request, LITEFS_MEMBERS_ADD, url.c_str(), 0, 1 - c.in.flag("voter")};
   return litefs_change_members(c.node, &request, &c.control);
 }

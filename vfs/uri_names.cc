@@ -39,7 +39,7 @@ std::string& named_past() {
 // As SQLite does it: a percent sign without two hexadecimal digits stands for itself.
 Result<std::string> uri_decoded(std::string_view text) {
   std::string plain = percent_decode(text);
-  if (plain.find('\0') != plain.npos) return Error(ErrorCode::kInvalid, "it has %00");
+  if (plain.contains('\0')) return Error(ErrorCode::kInvalid, "it has %00");
   return plain;
 }
 

@@ -31,6 +31,10 @@ jobs:
       - name: The tag is the version in meson.build
         run: |
           grep -q -x -F "  version: '${GITHUB_REF_NAME#v}'," meson.build
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: bash .ci/install-tools
       - run: bash .ci/package --arch "$ARCH"
       - name: The library's tests
         run: bash tests/packages/library_tests "$ARCH"

@@ -29,10 +29,10 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # .ci/setup installs MinIO with it.
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - run: bash .ci/install-tools
       - if: matrix.part == 'full'
         run: LITEFS_TEST_SEED=$GITHUB_RUN_NUMBER bash .ci/run --full
       - if: matrix.part != 'full'

@@ -3,7 +3,7 @@
 #   cmake -S . -B build && cmake --build build
 #
 # Add -DCMAKE_PREFIX_PATH=PREFIX if liblitefs is in neither /usr nor /usr/local.
-cmake_minimum_required(VERSION 3.14)
+cmake_minimum_required(VERSION 4.4)
 project(guestbook LANGUAGES C CXX)
 
 find_package(litefs 0.2 CONFIG REQUIRED OPTIONAL_COMPONENTS static)
@@ -12,7 +12,7 @@ add_executable(guestbook ../c/guestbook.c)
 target_link_libraries(guestbook PRIVATE litefs::litefs)
 
 add_executable(orders ../cpp/orders.cc)
-target_compile_features(orders PRIVATE cxx_std_20)
+target_compile_features(orders PRIVATE cxx_std_23)
 target_link_libraries(orders PRIVATE litefs::litefs)
 
 # The guest book with liblitefs inside.

@@ -134,7 +134,7 @@ std::vector<std::string> VirtualFiles::virtual_names() {
   names.push_back(kRoleFile);
   for (const std::shared_ptr<Database>& database : node_.store().all()) {
     const std::string& name = database->name();
-    if (name.find('/') == std::string::npos && has_position(*database)) names.push_back(name + kPositionSuffix);
+    if (!name.contains('/') && has_position(*database)) names.push_back(name + kPositionSuffix);
   }
   return names;
 }

@@ -24,9 +24,7 @@ NameClass MountTree::classify(const std::string& path) const {
   return parts_.hooks.names().is_visible(FileName::parse(path)) ? NameClass::kPlain : NameClass::kHidden;
 }
 
-bool MountTree::is_dotted(const std::string& path) {
-  return path.starts_with('.') || path.find("/.") != std::string::npos;
-}
+bool MountTree::is_dotted(const std::string& path) { return path.starts_with('.') || path.contains("/."); }
 
 int MountTree::path_of_directory(uint64_t id, std::string* path) const {
   path->clear();

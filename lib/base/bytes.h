@@ -25,7 +25,7 @@ inline uint16_t load_be16(const uint8_t* p) { return static_cast<uint16_t>(p[0] 
 inline uint32_t load_be32(const uint8_t* p) {
   uint32_t v;
   std::memcpy(&v, p, 4);
-  return __builtin_bswap32(v);
+  return std::byteswap(v);
 }
 inline uint32_t load_le32(const uint8_t* p) {
   uint32_t v;
@@ -42,7 +42,7 @@ inline void store_be16(uint8_t* p, uint16_t v) {
   p[1] = static_cast<uint8_t>(v);
 }
 inline void store_be32(uint8_t* p, uint32_t v) {
-  v = __builtin_bswap32(v);
+  v = std::byteswap(v);
   std::memcpy(p, &v, 4);
 }
 inline void store_le32(uint8_t* p, uint32_t v) { std::memcpy(p, &v, 4); }

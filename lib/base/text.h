@@ -17,7 +17,7 @@ inline std::string lower_case(std::string text) {
 }
 
 inline bool is_alphanumeric_or(char c, std::string_view signs) {
-  return (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') || (c >= '0' && c <= '9') || signs.find(c) != signs.npos;
+  return (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') || (c >= '0' && c <= '9') || signs.contains(c);
 }
 
 // Without spaces, tabs and line ends at either end.

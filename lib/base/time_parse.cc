@@ -32,7 +32,7 @@ Error not_a_time(const std::string& text) {
   // The C library knows a region's rules only by the variable TZ, which a process with threads cannot change.
   const size_t blank = text.rfind(' ');
   const std::string last = blank == std::string::npos ? "" : text.substr(blank + 1);
-  const bool is_region = last.find('/') != std::string::npos && last[0] >= 'A' && last[0] <= 'Z';
+  const bool is_region = last.contains('/') && last[0] >= 'A' && last[0] <= 'Z';
   if (is_region && scan_written_time(text.substr(0, blank))) {
     return bad_time(text, "names its zone by a region; write the offset, as +01:00, or leave the zone out and set TZ");
   }

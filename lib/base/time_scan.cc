@@ -46,7 +46,7 @@ class TimeScanner {
   }
 
   bool take_one_of(std::string_view signs) {
-    return !rest_.empty() && signs.find(rest_[0]) != std::string_view::npos && take(rest_.substr(0, 1));
+    return !rest_.empty() && signs.contains(rest_[0]) && take(rest_.substr(0, 1));
   }
 
   void skip_gap() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" ,"), rest_.size())); }
@@ -103,7 +103,7 @@ int64_t time_unit_ms(std::string_view word) {
   if (word.size() > 2 && word.ends_with('S')) word.remove_suffix(1);
   const std::string framed = std::string(" ").append(word).append(" ");
   for (const auto& [names, unit_ms] : kUnits) {
-    if (names.find(framed) != std::string_view::npos) return unit_ms;
+    if (names.contains(framed)) return unit_ms;
   }
   return 0;
 }
@@ -263,7 +263,7 @@ std::optional<int64_t> scan_time_ago(std::string_view text) {
     in.take(" ");
     const std::string_view unit = in.take_letters();
     const int64_t unit_ms = time_unit_ms(unit);
-    const bool may_be_month = unit == "M" && text.find('M') != std::string_view::npos;
+    const bool may_be_month = unit == "M" && text.contains('M');
     if (unit_ms == 0 || may_be_month || total_ms > INT64_MAX / 2) return std::nullopt;
     total_ms += number * unit_ms + fraction * unit_ms / kBillion;
     in.skip_gap();

@@ -27,15 +27,13 @@ constexpr int64_t kBackupHourMs = 3'600'000;
 Error refused_text(std::string why) { return Error(ErrorCode::kInvalid, std::move(why)); }
 
 bool is_made_of(const std::string& text, std::string_view signs) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), [&](char c) {
-    return (c > 0 && std::isalnum(c)) || signs.find(c) != std::string_view::npos;
-  });
+  return !text.empty() &&
+         std::all_of(text.begin(), text.end(), [&](char c) { return (c > 0 && std::isalnum(c)) || signs.contains(c); });
 }
 
 bool has_odd_segment(const std::string& path) {
   const std::string framed = path + "/";
-  return framed.find("//") != std::string::npos || framed.find("/./") != std::string::npos ||
-         framed.find("/../") != std::string::npos;
+  return framed.contains("//") || framed.contains("/./") || framed.contains("/../");
 }
 
 std::string without_final_slashes(std::string text) {
@@ -96,7 +94,7 @@ Status take_s3_host(const std::string& server, BucketUrl& url) {
     scheme = "http://";
   } else if (port.empty()) {
     url.bucket = host;
-  } else if (host.find('.') != std::string::npos && host.find(".com") == std::string::npos &&
+  } else if (host.contains('.') && !host.contains(".com") &&
              host.find_first_not_of("0123456789.") != std::string::npos) {
     url.bucket = host.substr(0, host.find('.'));
     scheme = "http://";
@@ -294,7 +292,7 @@ Result<std::string> parse_s3_endpoint(const std::string& text) {
   const bool has_scheme = url.starts_with("http://") || url.starts_with("https://");
   const std::string rest = has_scheme ? url.substr(url.find("//") + 2) : url;
   const std::string host = rest.substr(0, rest.find('/')), path = rest.substr(host.size());
-  const bool has_port = host.find(':') != std::string::npos && !host.ends_with(']');
+  const bool has_port = host.contains(':') && !host.ends_with(']');
   const bool is_plain = is_made_of(host, ".-_:[]") && parse_http_url("http://" + host + (has_port ? "" : ":1")).ok() &&
                         (path.empty() || is_made_of(path, "/.-_~")) && !has_odd_segment(path);
   if (!is_plain) return refused_text("an endpoint is written https://HOST or http://HOST:PORT, without credentials");
@@ -322,7 +320,7 @@ Result<std::string> parse_azure_key(const std::string& text) {
 
 Result<std::string> parse_sas_token(const std::string& text) {
   const std::string token = text.substr(text.starts_with('?') ? 1 : 0);
-  if (is_made_of(token, "&=%-._~:+/,") && ("&" + token).find("&sig=") != std::string::npos) return token;
+  if (is_made_of(token, "&=%-._~:+/,") && ("&" + token).contains("&sig=")) return token;
   return refused_text("a SAS token is the part of a URL behind the '?', such as sv=...&sig=...");
 }
 

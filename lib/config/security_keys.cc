@@ -95,7 +95,7 @@ void SecurityKeys::finish(const std::map<std::string, std::string>& values) {
   if (security_.is_on() || has_certificates || !reader_.knows_variables()) return;
   if (security_.accepts_plain) wrong("security.accept-plain", "needs a secret or certificates");
   for (const char* key : {"lease.advertise-url", "lease.raft.peers", "replication.source"}) {
-    if (values.contains(key) && values.at(key).find("https://") != std::string::npos) {
+    if (values.contains(key) && values.at(key).contains("https://")) {
       wrong("security.secret",
             "is missing; " + std::string(key) + " has https://, and TLS needs a secret or certificates");
     }

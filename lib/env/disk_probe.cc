@@ -125,7 +125,7 @@ Result<DiskProbe::Room> DiskProbe::room(bool counts_reserved) const {
 // Neither source is enough. A request that is throttled or held back has not reached its device, and a task that waits
 // for the journal of XFS does not count as blocked.
 bool is_any_disk_awaited() {
-  return kernel_statistics("/proc/stat").find("\nprocs_blocked 0\n") == std::string::npos ||
+  return !kernel_statistics("/proc/stat").contains("\nprocs_blocked 0\n") ||
          std::ranges::any_of(block_devices(), [](const BlockDevice& one) { return one.in_flight != 0; });
 }
 

@@ -85,7 +85,7 @@ Result<std::vector<std::string>> Changes::look_into(const std::string& path, con
   }
   for (auto [at, end] = range_below(known, path); at != end; ++at) {
     const std::string_view name = std::string_view(at->first).substr(start.size());
-    if (name.find('/') != std::string::npos || std::binary_search(names.begin(), names.end(), name)) continue;
+    if (name.contains('/') || std::binary_search(names.begin(), names.end(), name)) continue;
     owe(at->first, {.is_awaited = need.is_awaited});
     owed.push_back(at->first);
   }

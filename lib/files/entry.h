@@ -49,7 +49,7 @@ inline bool has_split_tail(const std::string& hashes, uint64_t size_bytes) {
 }
 
 inline std::string root_key_of(const std::string& path) { return path.substr(0, path.find('/')); }
-inline bool is_root_path(const std::string& path) { return path.find('/') == std::string::npos; }
+inline bool is_root_path(const std::string& path) { return !path.contains('/'); }
 inline std::string parent_path_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
 
 // Whether `path` is `top`, or lies below it.

@@ -42,7 +42,7 @@ bool was_set_aside(FileSystem& files, const DatabasePlace& databases, const std:
 // folders that Git itself locks count there (gitrepository-layout(5)).
 bool is_git_lock(const std::string& path, const std::function<bool(const std::string&)>& exists) {
   if (!path.ends_with(".lock")) return false;
-  if (path.starts_with(".git/") || path.find("/.git/") != std::string::npos) return true;
+  if (path.starts_with(".git/") || path.contains("/.git/")) return true;
   constexpr std::string_view kBare = ".git/";
   constexpr std::string_view kFiles[] = {"config.", "gc.", "index.", "packed-refs.", "shallow."};
   constexpr std::string_view kFolders[] = {"info/", "objects/", "logs/", "refs/", "reftable/", "worktrees/"};
@@ -137,7 +137,7 @@ bool FileTree::is_left_out(const std::string& path, std::optional<bool> is_direc
   };
   if (is_git_lock(rest, exists)) return true;
   const bool is_archive =
-      rest.find(kArchiveName) != std::string::npos && FileName::parse(database_name_of(path)).database == kArchiveName;
+      rest.contains(kArchiveName) && FileName::parse(database_name_of(path)).database == kArchiveName;
   if (is_archive || root->own.excludes(rest) || is_read_only(path)) return true;
   if (first == kConflictsName || !root->choice.excludes(rest)) return false;
   if (is_hollow(parent_path_of(path))) return true;

@@ -47,7 +47,7 @@ Status copy_kept_file(const Place& from, const Place& to, OperationContext& cont
 
 // LostFiles leaves out the key of the first directory.
 std::string tree_path_of(const FileTree& tree, const std::string& file) {
-  return file.find('/') != std::string::npos && tree.root_of(file) ? file : "./" + file;
+  return file.contains('/') && tree.root_of(file) ? file : "./" + file;
 }
 
 Status check_restorable(const FileTree& tree, const std::string& path) {

@@ -76,7 +76,7 @@ Result<Place> Place::find(int top, const std::string& path, std::string shown, b
   for (size_t begin = 0;;) {
     const size_t end = std::min(path.find('/', begin), path.size());
     std::string name = path.substr(begin, end - begin);
-    if (name.empty() || name == "." || name == ".." || name.find('\0') != std::string::npos)
+    if (name.empty() || name == "." || name == ".." || name.contains('\0'))
       return Error(ErrorCode::kInvalid, "the path " + shown + " would leave its directory");
     if (end == path.size()) return Place(std::move(directory), std::move(name), std::move(shown));
     Descriptor next(openat(directory.get(), name.c_str(), kDirectoryFlags));

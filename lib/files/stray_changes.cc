@@ -10,8 +10,8 @@ constexpr int64_t kRoutineWarningMs = 600'000;
 
 // A session is rewritten as often as a cache, and may lie among caches. But a log-out must not be undone.
 bool is_routine_change(const std::string& path, uint64_t times) {
-  if (path.find("sess") != std::string::npos) return false;
-  return times >= kRoutineAfterTimes || path.find("cache") != std::string::npos;
+  if (path.contains("sess")) return false;
+  return times >= kRoutineAfterTimes || path.contains("cache");
 }
 
 }  // namespace

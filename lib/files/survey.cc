@@ -30,7 +30,7 @@ void note_link(const FileTree& tree, const std::string& path, DirectorySurvey& s
 
 Status survey_path(const FileTree& tree, const std::string& path, DirectorySurvey& survey) {
   if (tree.is_left_out(path, false)) {
-    if (path.find("/.litefs") == std::string::npos) survey.left_out.push_back(tree.shown(path) + " (excluded)");
+    if (!path.contains("/.litefs")) survey.left_out.push_back(tree.shown(path) + " (excluded)");
     return {};
   }
   const Place place = TRY(tree.place(path));

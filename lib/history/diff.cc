@@ -69,7 +69,7 @@ class SqlScript {
     return !is_internal_name(object.name) && range_.takes(schema, object.table);
   }
   // A definition may end with a comment.
-  void create(const std::string& sql) { out_ << sql << (sql.find("--") == sql.npos ? ";\n" : "\n;\n"); }
+  void create(const std::string& sql) { out_ << sql << (sql.contains("--") ? "\n;\n" : ";\n"); }
 
   void drop_where(const std::function<bool(const SchemaObject&)>& matches) {
     std::set<std::string> gone;

@@ -127,7 +127,7 @@ std::vector<Lookup> lookups_of(const Schema& schema) {
   std::vector<Lookup> all;
   for (const auto& [rowid, object] : schema.objects) {
     if (object.type == "trigger") add_trigger_lookups(schema, object, all);
-    if (!object.is_stored_table() || lower_case(object.sql).find("references") == std::string::npos) continue;
+    if (!object.is_stored_table() || !lower_case(object.sql).contains("references")) continue;
     // The undo itself refuses an unreadable table that may refer to its rows.
     const auto layout = TableLayout::of(object.name, object.sql);
     if (!layout.ok()) continue;

@@ -72,7 +72,7 @@ Status UndoWriter::print(std::ostream& out) {
     const std::string &sql = step[0].bytes, &proof = step[1].bytes;
     proof.empty() ? void(++rows) : check_rows();
     // A definition may end with a comment.
-    if (!sql.empty()) out << sql << (sql.starts_with("CREATE") && sql.find("--") != sql.npos ? "\n;\n" : ";\n");
+    if (!sql.empty()) out << sql << (sql.starts_with("CREATE") && sql.contains("--") ? "\n;\n" : ";\n");
     if (!proof.empty()) check(proof);
     return out ? Status() : Error(ErrorCode::kIo, "the output cannot be written");
   }));

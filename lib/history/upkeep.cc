@@ -161,7 +161,7 @@ std::string target_of_statement(WordSpan words) {
 
 bool is_named_as_update_time(const Column& column) {
   const std::string name = lower_case(column.name);
-  return name.find("update") != name.npos || name.find("modif") != name.npos;
+  return name.contains("update") || name.contains("modif");
 }
 
 bool columns_differ(const std::set<std::string>& names, const TableLayout& table, const Row& one, const Row& other) {

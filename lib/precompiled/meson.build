@@ -21,11 +21,11 @@ foreach name, header : {'base': ['base.h'], 'db': ['db.h', 'base'], 'node': ['no
                         'roles': ['roles.h', 'node'], 'tests': ['../../tests/precompiled.h', 'base']}
   # clang refuses a header that was compiled for another dialect than its user.
   compiled = custom_target(name + '.pch', input: header[0], output: name + '.pch', depfile: name + '.pch.d',
-    command: [cpp.cmd_array(), '-std=c++20', '-O0', project_args, room_args, get_option('cpp_args'),
+    command: [cpp.cmd_array(), '-O0', project_args, room_args, get_option('cpp_args'),
               get_option('b_sanitize') == 'none' ? [] : '-fsanitize=' + get_option('b_sanitize'),
               '-Wall', '-Wextra', get_option('werror') ? '-Werror' : [], '-I' + meson.project_source_root() / 'lib',
               header.length() == 2 ? trust_args + ['-include-pch', compiled_headers[header[1]]] : [],
-              name == 'tests' ? counter_args : [],
+              name == 'tests' ? counter_args + get_variable('doctest_args', []) : [],
               '-x', 'c++-header', '-fpch-instantiate-templates', '-MD', '-MF', '@DEPFILE@', '@INPUT@', '-o', '@OUTPUT@'])
   compiled_headers += {name: compiled}
   precompiled += {name: declare_dependency(sources: compiled, link_with: templates_lib,

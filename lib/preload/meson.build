@@ -8,11 +8,11 @@ hooks_sources = files('exclusive_lock.cc', 'file_paths.cc', 'hooks.cc', 'node_li
 exports_sources = files('deep_binding.cc', 'exports.cc', 'left_companions.cc', 'method_hooks.cc', 'written_files.cc')
 preload_library = custom_target('litefs-preload', output: 'litefs-preload.so',
   input: exports_sources + hooks_sources,
-  depend_files: ['deep_binding.h', 'descriptor_table.h', 'exclusive_lock.h', 'file_paths.h', 'hooks.h',
+  depend_files: ['deep_binding.h', 'descriptor_table.h', 'exclusive_lock.h', 'file_paths.h', 'frame_writes.h', 'hooks.h',
                  'loaded_library.h', 'node_link.h', 'node_place.h', 'method_hooks.h', 'pragmas.h', 'protocol.h',
                  'schema_load.h', 'seccomp_depth.h', 'system.h', 'write_turn.h', 'writer_mark.h', 'writer_queue.h',
                  'left_companions.h', 'written_files.h', '../base/path_pattern.h'],
-  command: [cpp.cmd_array(), '-std=c++20', '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
+  command: [cpp.cmd_array(), standard_arg, '-D_GNU_SOURCE', '-Wall', '-Wextra', room_args, preload_args,
             '-I' + meson.current_source_dir() / '..', '-fPIC', '-shared', '-nostdlib', '-Wl,-z,lazy', '-s',
             '@INPUT@', '-o', '@OUTPUT@'])
 # `#include <litefs-preload.so.h>` is the file's bytes.

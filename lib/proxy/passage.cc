@@ -356,7 +356,7 @@ void Passage::send(RequestGate::Ticket ticket) {
   }
   if (kind_ == Kind::kWrite || sent_.commit_count) sent_.move_count = parts_.positions.move_count();
   if (kind_ == Kind::kRead && !is_node && !parts_.options.standby) sent_.strays = parts_.strays.stamp();
-  if (sent_.strays && parts_.node.role() != NodeRole::kPrimary) sent_.stray_check.emplace();
+  if (sent_.strays && parts_.node.role() != NodeRole::kPrimary) sent_.stray_check = StrayCheck{};
   const bool may_write = kind_ == Kind::kWrite || waiting_.stray != StrayFiles::Change::kNone;
   request_.headers.remove(kWritesHeader);
   if (is_node && may_write && is_get_or_head(request_)) request_.headers.add(kWritesHeader, "1");
@@ -693,7 +693,7 @@ void Passage::go_on_as_replica(OutputGate::Stamp now) {
   if (!files.ok()) return output_failed(files.error());
   sent_.stamp = OutputGate::Stamp{.terms = now.terms};
   if (sent_.strays) {
-    if (!sent_.stray_check) sent_.stray_check.emplace();
+    if (!sent_.stray_check) sent_.stray_check = StrayCheck{};
     sent_.stray_check->covers_term = true;
     upstream_ ? hold_for_strays() : check_strays();
   }

@@ -15,7 +15,7 @@ constexpr size_t kNamesMax = 16;
 // another tenant than the rule names.
 bool is_ambiguous(const RequestHead& request, const std::string& path) {
   const bool has_escaped_slash = std::ranges::count(path, '/') != std::ranges::count(request.raw_path(), '/');
-  return has_escaped_slash || path.find("/.") != std::string::npos || path.find("//") != std::string::npos ||
+  return has_escaped_slash || path.contains("/.") || path.contains("//") ||
          path.find_first_of(std::string_view("\\;%\0", 4)) != std::string::npos;
 }
 

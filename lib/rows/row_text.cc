@@ -51,7 +51,7 @@ std::string sql_real(double real) {
   for (; std::abs(real) > 1e30; real /= 0x1p60) scale += "*(1<<60)";
   for (; real != 0 && std::abs(real) < 1e-9; real *= 0x1p60) scale += "/(1<<60)";
   std::string text = shortest_real(real);
-  if (text.find('e') != text.npos || text.size() - text.find('.') > 4) {
+  if (text.contains('e') || text.size() - text.find('.') > 4) {
     char digits[40];
     text.assign(digits, std::to_chars(digits, digits + sizeof digits, real, std::chars_format::scientific, 17).ptr);
   }

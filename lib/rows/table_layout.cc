@@ -31,7 +31,7 @@ Result<std::unique_ptr<SqliteConnection>> database_with(const std::string& name,
 // By "Datatypes In SQLite", section 3.1.
 Column::Affinity affinity_of(const std::string& declared, bool is_strict) {
   const std::string type = lower_case(declared);
-  const auto has = [&](const char* part) { return type.find(part) != std::string::npos; };
+  const auto has = [&](const char* part) { return type.contains(part); };
   if (has("int")) return Column::Affinity::kInteger;
   if (has("char") || has("clob") || has("text")) return Column::Affinity::kText;
   if (has("blob") || type.empty() || (is_strict && type == "any")) return Column::Affinity::kBlob;

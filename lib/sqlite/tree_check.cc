@@ -30,7 +30,7 @@ bool has_word_where(std::string sql) {
   constexpr char kLowerCaseBit = 0x20;
   std::erase(sql, '\0');
   for (char& letter : sql) letter |= kLowerCaseBit;
-  return sql.find("where") != std::string::npos;
+  return sql.contains("where");
 }
 
 // The columns are type, name, tbl_name, rootpage and sql.

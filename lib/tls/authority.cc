@@ -61,7 +61,7 @@ bool suits_browsers(const std::string& name) {
   const bool has_wildcard = name.starts_with("*.");
   const std::string host = name.substr(has_wildcard ? 2 : 0), framed = "." + host + ".";
   for (const char* fault : {"*", "..", ".-", "-."}) {
-    if (framed.find(fault) != std::string::npos) return false;
+    if (framed.contains(fault)) return false;
   }
   const size_t last_label = host.rfind('.') + 1;
   return host.find_first_not_of("0123456789", last_label) != std::string::npos && (!has_wildcard || last_label != 0);

@@ -200,10 +200,10 @@ std::string Credentials::server_name() const {
 
 std::optional<size_t> Credentials::secret_named_in(std::string_view text) const {
   for (size_t index = 0; index < authority_ids_.size(); ++index) {
-    if (text.find(authority_ids_[index]) != text.npos) return index;
+    if (text.contains(authority_ids_[index])) return index;
   }
   for (const ReplicaIssuer& issuer : replica_issuers_) {
-    if (text.find(issuer.authority->id()) != text.npos) return issuer.secret_index;
+    if (text.contains(issuer.authority->id())) return issuer.secret_index;
   }
   return std::nullopt;
 }

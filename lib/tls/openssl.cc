@@ -56,7 +56,7 @@ std::vector<std::string> names_in(const X509* certificate) {
     names.push_back(asn1_text(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at))));
   }
   // A pattern would be matched against the part before the zero.
-  std::erase_if(names, [](const std::string& name) { return name.empty() || name.find('\0') != std::string::npos; });
+  std::erase_if(names, [](const std::string& name) { return name.empty() || name.contains('\0'); });
   return names;
 }
 

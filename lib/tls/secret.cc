@@ -30,7 +30,7 @@ size_t count_surprises(const std::string& secret) {
 bool has_common_word(std::string secret) {
   for (char& c : secret) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   constexpr std::array kWords = {"secret", "password", "change", "example", "litefs", "qwerty", "asdfgh"};
-  return std::any_of(kWords.begin(), kWords.end(), [&](const char* word) { return secret.find(word) != secret.npos; });
+  return std::any_of(kWords.begin(), kWords.end(), [&](const char* word) { return secret.contains(word); });
 }
 
 Status check_secret(const std::string& secret) {

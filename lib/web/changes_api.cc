@@ -22,7 +22,7 @@ constexpr const char* kEventStreamType = "text/event-stream";
 
 Result<Position> parse_cursor(const std::string& text) {
   Result<Position> position = parse_txid_or_position(text);
-  if (position.ok() && text.find('/') != std::string::npos) return position;
+  if (position.ok() && text.contains('/')) return position;
   return Error(ErrorCode::kInvalid, "'" + text + "' is not the position of a commit line, TXID/CHECKSUM");
 }
 
@@ -35,7 +35,7 @@ Result<FeedRequest> feed_request_of(HttpExchange& exchange, const std::string& d
   request.wants_snapshot = TRY(parameter(exchange, "snapshot", parse_bool)).value_or(false);
   request.follows = TRY(parameter(exchange, "follow", parse_bool)).value_or(true);
   request.wants_begin = TRY(parameter(exchange, "begin", parse_bool)).value_or(false);
-  request.is_event_stream = head.headers.get("Accept").find(kEventStreamType) != std::string_view::npos;
+  request.is_event_stream = head.headers.get("Accept").contains(kEventStreamType);
   for (const std::string& list : head.query_all("tables")) {
     for (const std::string_view table : split_list(list, ','))
       request.tables.push_back(TRY(parse_pattern(std::string(table))));

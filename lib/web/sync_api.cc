@@ -127,7 +127,7 @@ Result<bool> SyncApi::may_have_repeated(const LastLoss& loss, const std::string&
   MutexLock lock(told_mutex_);
   const Bytes stored = TRY(files.exists(path)) ? TRY(files.read_all(path, kToldBytesMax)) : Bytes();
   std::string lines(stored.begin(), stored.end());
-  const auto has = [&](const std::string& fact) { return lines.find(line_of(fact)) != std::string::npos; };
+  const auto has = [&](const std::string& fact) { return lines.contains(line_of(fact)); };
   if (has("")) return true;
   const bool was_told = has("told");
   const std::string content = content_stamp();

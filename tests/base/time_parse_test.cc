@@ -70,7 +70,7 @@ TEST_CASE("a time without a zone is local, by the rules of its own day") {
 TEST_CASE("a local time that the clocks skip or repeat is refused") {
   const LocalZone zone(kBerlinRules);
   CHECK(time_meant_by("2026-03-29 01:59:59.999") == "2026-03-29T00:59:59.999Z local CET, UTC+01:00");
-  CHECK(time_meant_by("2026-03-29 02:00").find("does not exist in the local time zone") != std::string::npos);
+  CHECK(time_meant_by("2026-03-29 02:00").contains("does not exist in the local time zone"));
   CHECK(time_meant_by("2026-03-29 03:00") == "2026-03-29T01:00:00.000Z local CEST, UTC+02:00");
   CHECK(time_meant_by("2026-10-25 02:30").ends_with("add +02:00 for the first time, or +01:00 for the second"));
   CHECK(time_meant_by("2026-10-25 02:30+02:00") == "2026-10-25T00:30:00.000Z UTC+02:00");
@@ -172,7 +172,7 @@ TEST_CASE("what is no time is refused") {
                            "2026-12-26 14:03Zx",
                            "2026-12-26 14:03:05.1234567890"}) {
     CAPTURE(text);
-    CHECK(time_meant_by(text).find("is not a time") != std::string::npos);
+    CHECK(time_meant_by(text).contains("is not a time"));
   }
   for (const char* text : {"2026-02-29", "2026-13-01", "2026-00-10", "2026-12-00", "2026-12-26 24:00",
                            "2026-12-26 14:60", "2026-12-26 14:03:60"}) {

@@ -61,9 +61,8 @@ TEST_CASE("a seed is another backup, and makes an empty node restore its own") {
   CHECK(preview.seed_url == "s3://b/production");
   CHECK(preview.restores_if_empty);
   CHECK(!backup_of("{url: 's3://b/production', seed-from: ''}").restores_if_empty);
-  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/p/'}").find("is the same as") != std::string::npos);
-  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/q', restore-if-empty: false}").find("always true") !=
-        std::string::npos);
+  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/p/'}").contains("is the same as"));
+  CHECK(backup_refusal("{url: 's3://b/p', seed-from: 's3://b/q', restore-if-empty: false}").contains("always true"));
 }
 
 TEST_CASE("the URLs and keys of Google's and Azure's stores are read") {
@@ -125,7 +124,7 @@ TEST_CASE("LITEFS_BACKUP_KEY counts if there is a backup without a key of its ow
   CHECK(backup_of("url: s3://b", {{kBackupKeyVariable, key}}).keys == std::vector{key});
   CHECK(backup_of("{url: 's3://b', key-file: k}", {{kBackupKeyVariable, key}}).keys.empty());
   CHECK(backup_of("", {{kBackupKeyVariable, "weak"}}).keys.empty());
-  CHECK(backup_refusal("url: s3://b", {{kBackupKeyVariable, ""}}).find("from LITEFS_BACKUP_KEY") != std::string::npos);
+  CHECK(backup_refusal("url: s3://b", {{kBackupKeyVariable, ""}}).contains("from LITEFS_BACKUP_KEY"));
 }
 
 TEST_CASE("LiteFS's backup section is a directory, nothing, or an error") {
@@ -197,9 +196,9 @@ TEST_CASE("a mistake in the backup's keys is named, and no secret is repeated") 
   for (const auto& [keys, expected] : cases) {
     const std::string refusal = backup_refusal(keys, {{"EMPTY", ""}});
     CAPTURE(refusal);
-    CHECK(refusal.find(expected) != std::string::npos);
-    CHECK(refusal.find("hidden") == std::string::npos);
-    CHECK(refusal.find('\n') == std::string::npos);
+    CHECK(refusal.contains(expected));
+    CHECK(!refusal.contains("hidden"));
+    CHECK(!refusal.contains('\n'));
   }
 }
 

@@ -57,7 +57,7 @@ TEST_CASE("keys of the files that cannot hold are refused") {
     const Result<Options> options = options_with_files(text);
     REQUIRE_FALSE(options.ok());
     const std::string message = options.error().message();
-    CHECK_MESSAGE(message.find(part) != std::string::npos, message);
+    CHECK_MESSAGE(message.contains(part), message);
   }
 }
 

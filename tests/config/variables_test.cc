@@ -140,7 +140,7 @@ TEST_CASE("errors name the file's line and the variable's value") {
   CHECK(errors_of("http:\nlog: $V", "\n\n  level: loud").starts_with("f:2: log.level: 'loud' is not"));
   CHECK(errors_of("log:\n  level: $V", "warn #1").starts_with("f:2: log.level: 'warn #1' is not"));
   CHECK(errors_of("exec:\n  - cmd: a\n    $V: b", "c d").starts_with("f:3: exec.c d: no such key"));
-  CHECK(errors_of("exec: $V $V", std::string(kYamlBytesMax / 2 + 1, '#')).find("longer than") != std::string::npos);
+  CHECK(errors_of("exec: $V $V", std::string(kYamlBytesMax / 2 + 1, '#')).contains("longer than"));
 }
 
 TEST_CASE("any value in any place gives options or an error with the file's name") {

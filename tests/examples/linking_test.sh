@@ -51,7 +51,7 @@ replicates cmake/guestbook-static
 # What find_package() accepts and refuses.
 mkdir requests
 cat > requests/CMakeLists.txt << 'END'
-cmake_minimum_required(VERSION 3.19)
+cmake_minimum_required(VERSION 4.4)
 project(requests LANGUAGES C)
 function(expect answer)
   find_package(litefs ${ARGN} CONFIG QUIET NO_DEFAULT_PATH PATHS "${prefix}")

@@ -59,7 +59,7 @@ TEST_CASE("a copy that has never reached its original makes no majority with ano
   story.start_copy(story.voter(1), story.spare(0));
   story.world.pass(20'000);
   CHECK(story.world.acquisitions == 1);
-  CHECK(story.spare(0).raft->trouble().find("cluster recover") != std::string::npos);
+  CHECK(story.spare(0).raft->trouble().contains("cluster recover"));
 }
 
 TEST_CASE("a voter that has moved gets its vote back and its original may still return") {

@@ -64,7 +64,7 @@ class LintTest(unittest.TestCase):
         build = self.top / "build"
         files = ["a.p/a-unity0.cpp"] + ["../" + name for name in single]
         commands = [{"directory": str(build), "file": file,
-                     "command": f"ccache c++ -I../lib -std=c++20 -Werror -MD -MQ a.o -MF a.o.d -o a.o -c {file}"}
+                     "command": f"ccache c++ -I../lib -std=c++23 -Werror -MD -MQ a.o -MF a.o.d -o a.o -c {file}"}
                     for file in files]
         self.write({"build/" + files[0]: "".join(f"#include<{build}/../{name}>\n" for name in unity),
                     "build/compile_commands.json": json.dumps(commands)})

@@ -49,7 +49,7 @@ TEST_CASE("a damaged roster is refused with advice, and a later release's withou
   };
   CHECK(read(roster_of_voters(3, true).text()).value().voters.size() == 3);
   CHECK(read("litefs-roster 1\nvoter ?\n").error().message().ends_with("without it the node learns the voters again"));
-  CHECK(read("litefs-roster 2\n").error().message().find("damaged") == std::string::npos);
+  CHECK(!read("litefs-roster 2\n").error().message().contains("damaged"));
 }
 
 }  // namespace

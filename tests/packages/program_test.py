@@ -44,9 +44,15 @@ class Files(Case):
         self.assertIn("GNU_RELRO", described)
         self.assertLess(PROGRAM.stat().st_size, 19_000_000)
 
+    def test_debian_packages_need_no_newer_libstdcxx_than_debian_has(self):
+        for name in "litefs", "liblitefs":
+            needed = sandbox.command("dpkg-deb", "--field", built(f"{name}_*_{ARCH}.deb"), "Depends")
+            self.assertIn("libc6", needed)
+            self.assertNotIn("libstdc++", needed)
+
     def test_the_licences_name_each_library_with_its_version(self):
         text = Path(unpacked.name, "LICENSES.txt").read_text()
-        for name in ("liblitefs raft node-undici openssl libuv1 libzstd xxhash libyaml jansson gcc-12 fuse3 lz4 "
+        for name in ("liblitefs raft node-undici openssl libuv1 libzstd xxhash libyaml jansson gcc fuse3 lz4 "
                      "sqlite3 glibc curl").split():
             self.assertRegex(text, rf"(?m)^======== {name} \d")
 

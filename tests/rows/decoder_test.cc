@@ -286,7 +286,7 @@ TEST_CASE("a damaged page gives rows or an error that names its cause") {
     if (decoded.ok()) continue;
     ++errors;
     const std::string& message = decoded.error().message();
-    CHECK_MESSAGE((message.find("page ") != message.npos || message.find("the table ") != message.npos), message);
+    CHECK_MESSAGE((message.contains("page ") || message.contains("the table ")), message);
   }
   CHECK(errors > 0);
 }

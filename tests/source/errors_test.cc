@@ -12,7 +12,7 @@ namespace {
 bool searches_message(const std::string& line) {
   bool searches = false;
   for (const char* search : {".find(", ".rfind(", ".starts_with(", ".ends_with(", " == \"", " != \""}) {
-    searches = searches || line.find(std::string("message()") + search) != std::string::npos;
+    searches = searches || line.contains(std::string("message()") + search);
   }
   return searches;
 }

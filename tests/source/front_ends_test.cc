@@ -19,7 +19,7 @@ constexpr std::array<std::string_view, 5> kMayAsk = {
 
 bool asks_for_front_end(std::string_view line) {
   const std::string_view code = line.substr(0, line.find("//"));
-  const auto has = [&](std::string_view text) { return code.find(text) != std::string_view::npos; };
+  const auto has = [&](std::string_view text) { return code.contains(text); };
   // `plain` is null with the other front ends, so it may be tested only to read a setting.
   return has(".front_end") || has("SharingTraits::") || (has(".plain") && !has(".plain->"));
 }

@@ -34,7 +34,7 @@ constexpr std::array<std::string_view, 12> kMayCallDirectly = {
 std::string_view direct_call_in(std::string_view line) {
   const std::string_view code = line.substr(0, line.find("//"));
   const auto* found = std::find_if(kDirectCalls.begin(), kDirectCalls.end(),
-                                   [&](std::string_view call) { return code.find(call) != std::string_view::npos; });
+                                   [&](std::string_view call) { return code.contains(call); });
   return found == kDirectCalls.end() ? "" : *found;
 }
 

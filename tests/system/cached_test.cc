@@ -150,7 +150,7 @@ TEST_CASE("the log, status and doctor say that the mount has no passthrough, and
                        cluster.scratch(command));
   };
   CHECK(cluster.log_contains(0, "passthrough=off"));
-  CHECK(cluster.status(0).json.find(R"("reason": "fuse.passthrough is off")") != std::string::npos);
+  CHECK(cluster.status(0).json.contains(R"("reason": "fuse.passthrough is off")"));
   CHECK_FALSE(cluster.has_passthrough(0));
   CHECK(ask("status").says("passthrough off: fuse.passthrough is off"));
   CHECK(ask("doctor").says("without passthrough"));
@@ -379,7 +379,7 @@ TEST_CASE("where a user cannot mount, mount and doctor name the cause and sugges
     cause = "fusermount3 is not installed";
   }
   SUBCASE("allow_other is not permitted") {
-    if (("\n" + read_text_file("/etc/fuse.conf")).find("\nuser_allow_other") != std::string::npos) return;
+    if (("\n" + read_text_file("/etc/fuse.conf")).contains("\nuser_allow_other")) return;
     node.configure("allow-other: true");
     cause = "user_allow_other";
   }

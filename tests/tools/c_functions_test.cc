@@ -106,8 +106,7 @@ TEST_CASE("the C function of each command is in a public header") {
   for (const auto& line : kCFunctions) {
     const std::string call = line.second + "(";
     INFO("litefs ", line.first, ": ", line.second);
-    CHECK(
-        (text.find("LITEFS_API int " + call) != text.npos || text.find("LITEFS_API const char *" + call) != text.npos));
+    CHECK((text.contains("LITEFS_API int " + call) || text.contains("LITEFS_API const char *" + call)));
   }
 }
 

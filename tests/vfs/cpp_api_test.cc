@@ -253,7 +253,7 @@ TEST_CASE("databases go out, come in, and come back") {
   CHECK(lone.node.verify(kLong).at(0).position == lone.node.databases().at(0).position);
   CHECK(lone.node.status(kLong).role == Role::primary);
   CHECK(!lone.node.metrics(kLong).empty());
-  CHECK(lone.node.metrics_text(kLong).find("litefs_") != std::string::npos);
+  CHECK(lone.node.metrics_text(kLong).contains("litefs_"));
 }
 
 TEST_CASE("a wait ends at its position, its deadline or its token") {
@@ -366,7 +366,7 @@ TEST_CASE("a replica of another cluster has not caught up") {
     try {
       stranger.catch_up(1s);
     } catch (const Error& error) {
-      return std::string_view(error.what()).find("not in the cluster") != std::string_view::npos;
+      return std::string_view(error.what()).contains("not in the cluster");
     }
     throw std::logic_error("it has caught up");
   });
@@ -411,7 +411,7 @@ TEST_CASE("a commit that a handoff overtakes still waits for its level") {
   const auto handoff = std::async([&] { return code_of([&] { primary.hand_off(); }); });
   until([&] {
     return handoff.wait_for(0s) == std::future_status::ready ||
-           primary.status(kLong).json.find("\"takes_writes\":true") == std::string::npos;
+           !primary.status(kLong).json.contains("\"takes_writes\":true");
   });
   CHECK(code_of([&] { db.execute("COMMIT"); }));
 }

@@ -26,7 +26,7 @@ Result<OnConflict> read_choice(FileSystem& files, const std::string& path, Check
   if (!TRY(files.exists(choice_path(path)))) return OnConflict::kRefuse;
   const Bytes bytes = TRY(files.read_all(choice_path(path), kChoiceBytesMax));
   for (const OnConflict choice : {OnConflict::kFile, OnConflict::kBackup}) {
-    if (std::string(bytes.begin(), bytes.end()).find(choice_text(choice, content)) != std::string::npos) return choice;
+    if (std::string(bytes.begin(), bytes.end()).contains(choice_text(choice, content))) return choice;
   }
   return OnConflict::kRefuse;
 }

@@ -42,7 +42,7 @@ std::string noted_place(FileSystem& files, const std::string& data_dir) {
 bool is_in_noted_place(const NodeEnvironment& environment, const std::string& data_dir) {
   const std::string noted = noted_place(environment.files, data_dir);
   return std::ranges::any_of(place_lines(environment, data_dir),
-                             [&](const std::string& line) { return noted.find(line) != std::string::npos; });
+                             [&](const std::string& line) { return noted.contains(line); });
 }
 
 void note_place(const NodeEnvironment& environment, const std::string& data_dir) {

@@ -42,7 +42,7 @@ std::map<std::string, std::string> connection_fields(const std::string& text) {
   }
   // One with a SAS token names the account only in its endpoint.
   const std::string host = host_of_url(fields["blobendpoint"]);
-  if (fields["accountname"].empty() && host.find(".blob.") != std::string::npos) {
+  if (fields["accountname"].empty() && host.contains(".blob.")) {
     fields["accountname"] = host.substr(0, host.find('.'));
   }
   return fields;

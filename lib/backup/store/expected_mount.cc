@@ -38,7 +38,7 @@ Status ExpectedMount::check() const {
     if (!(std::istringstream(line) >> source >> point >> type >> flags) || source.starts_with('#')) continue;
     while (point.ends_with('/')) point.pop_back();
     const bool is_above = !point.empty() && real.starts_with(point + "/");
-    if (is_above && flags.find("bind") == std::string::npos && !is_mount_point(point))
+    if (is_above && !flags.contains("bind") && !is_mount_point(point))
       return not_mounted(point, std::string("take it out of ") + kFstabPath);
   }
   return {};

@@ -77,7 +77,7 @@ Result<AccessToken> find_google_token(const BackupEnvironment& environment, Http
     const Result<Bytes> bytes = environment.files.read_all(path, kGoogleFileBytesMax);
     if (bytes.ok()) return google_token_by_file(environment, http, bytes.value(), source);
     // The error would repeat the value, and some people put the key itself there, as JSON or in base64.
-    const bool is_path = path.size() < 256 && path.find('{') == std::string::npos;
+    const bool is_path = path.size() < 256 && !path.contains('{');
     return no_credentials(is_path ? source + " cannot be read: " + bytes.error().message()
                                   : kGoogleFileVariable + std::string(" must have a file's path, not its content"));
   }

@@ -24,7 +24,7 @@ Result<GooglePlace> find_google_place(const BackupEnvironment& environment, cons
   std::string endpoint = options.s3.endpoint, source = "backup.endpoint";
   const std::string emulator = endpoint.empty() ? first_variable(environment, {"STORAGE_EMULATOR_HOST"}) : "";
   if (!emulator.empty()) {
-    endpoint = (emulator.find("://") == std::string::npos ? "http://" : "") + emulator;
+    endpoint = (emulator.contains("://") ? "" : "http://") + emulator;
     source = "STORAGE_EMULATOR_HOST";
   }
   const Result<std::string> parsed = parse_s3_endpoint(endpoint.empty() ? "https://storage.googleapis.com" : endpoint);
@@ -121,7 +121,7 @@ class GoogleProtocol final : public BucketProtocol {
   // What a 404 for an object means. A missing bucket has the same status and reason, and so may any other server. So a
   // listing decides, unless one has shown the bucket before and the answer has Google's words.
   Error absence(const std::string& name, const HttpPool::Answer& answer) {
-    const bool is_said = answer.text().find("No such object: " + place_.bucket + "/") != std::string_view::npos;
+    const bool is_said = answer.text().contains("No such object: " + place_.bucket + "/");
     if (!is_said || !has_listed_) {
       const Result<Page> page = list({.prefix = name});
       if (!page.ok()) return page.error();
@@ -143,7 +143,7 @@ class GoogleProtocol final : public BucketProtocol {
     const auto because = [&](ErrorCode code, const std::string& why) { return Error(code, why + " (" + said + ")"); };
     const std::string credentials = "the credentials from " + sent.token.source;
     // The last one: the body was damaged on its way.
-    if (is_passing_status(status) || (status == 400 && message.find("MD5") != std::string::npos)) {
+    if (is_passing_status(status) || (status == 400 && message.contains("MD5"))) {
       return Error(ErrorCode::kUnavailable, said);
     }
     if (place_.is_emulator && (status == 401 || status == 403)) {

@@ -10,7 +10,7 @@ namespace {
 
 std::string needed_right(const S3Exchange& exchange) {
   const S3Call& call = exchange.call;
-  const auto says = [&](const char* words) { return exchange.answer.text().find(words) != std::string_view::npos; };
+  const auto says = [&](const char* words) { return exchange.answer.text().contains(words); };
   if (says("kms:")) return "kms:GenerateDataKey and kms:Decrypt on the bucket's KMS key";
   if (call.method == "PUT" && says("explicit deny"))
     return "s3:PutObject, and backup.sse if a policy demands encryption";
@@ -75,8 +75,7 @@ Error s3_refusal(const S3Exchange& exchange) {
     if (answer.status == 412 || answer.status == 304 || (!is_if_absent && code == "NoSuchKey"))
       return Error(ErrorCode::kExists, is_if_absent ? "the object exists" : "the object has changed");
     const bool names_condition =
-        answer.status == 400 &&
-        answer.text().find(is_if_absent ? "If-None-Match" : "If-Match") != std::string_view::npos;
+        answer.status == 400 && answer.text().contains(is_if_absent ? "If-None-Match" : "If-Match");
     if (answer.status == 501 || code == "NotImplemented" || names_condition) {
       return Error(ErrorCode::kUnsupported, "there is no conditional PUT (" + said + ")");
     }

@@ -157,7 +157,7 @@ class S3Protocol final : public BucketProtocol {
   void warn_of_tigris_location() {
     const Result<HttpPool::Answer> answer = send({.query = {{"location", ""}}});
     const std::string location = answer.ok() ? xml_text(answer.value().text(), "LocationConstraint") : "";
-    if (location != "global" && location.find(',') == std::string::npos) return;
+    if (location != "global" && !location.contains(',')) return;
     env_.log
         .warning(
             "nodes in two regions could both hold the lease in this bucket: keep all candidates in one region, or "

@@ -263,7 +263,7 @@ class Translation {
   }
 
   void take_own_key(const std::string& key, const std::string& value, int line) {
-    keys_[key] = value.find('\0') == std::string::npos ? scalar_at(line, value) : list_at(line);
+    keys_[key] = value.contains('\0') ? list_at(line) : scalar_at(line, value);
     for (size_t at = 0, end = 0; (end = value.find('\0', at)) != std::string::npos; at = end + 1)
       keys_[key].items.push_back(scalar_at(line, value.substr(at, end - at)));
     if (key == "serve.dir") keys_.erase("serve.databases");
@@ -279,7 +279,7 @@ class Translation {
   std::string url_of(const YamlNode& replica) {
     const std::string type = text_of(replica, "type");
     std::string url = text_of(replica, "url"), path = text_of(replica, "path");
-    if (url.find("://") != std::string::npos || has_variable(url)) return with_clean_prefix(url);
+    if (url.contains("://") || has_variable(url)) return with_clean_prefix(url);
     if (!url.empty() || ((type.empty() || type == "file") && !path.empty()))
       return url_of_directory(replica.line, url.empty() ? path : url);
     const std::string own_bucket = text_of(replica, "bucket"), bucket = own_bucket.empty() ? bucket_ : own_bucket;

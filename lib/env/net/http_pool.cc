@@ -222,8 +222,7 @@ class CurlLine {
       case CURLE_PEER_FAILED_VERIFICATION:
       case CURLE_SSL_CACERT_BADFILE:
       case CURLE_URL_MALFORMAT: return Error(ErrorCode::kInvalid, reason);
-      default:
-        return Error(ErrorCode::kUnavailable, reason.find('@') == reason.npos ? reason : curl().easy_strerror(code));
+      default: return Error(ErrorCode::kUnavailable, reason.contains('@') ? curl().easy_strerror(code) : reason);
     }
   }
 

@@ -111,7 +111,7 @@ Status check_data_formats(FileSystem& files, const std::string& data_dir) {
 
 Status upgrade_data_formats(FileSystem& files, const std::string& data_dir) {
   // Only the release of commit c887370 writes DATA/node without this key.
-  const bool is_of_first_release = TRY(stored_text(files, data_dir + "/node")).find("epoch-of") == std::string::npos;
+  const bool is_of_first_release = !TRY(stored_text(files, data_dir + "/node")).contains("epoch-of");
   const std::string stored = TRY(stored_text(files, formats_path(data_dir)));
   if (stored.empty() && is_of_first_release) TRY(mark_replicas_as_served(files, data_dir));
   if (stored == TRY(formats_text(files, data_dir, false))) return {};

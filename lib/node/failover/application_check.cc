@@ -25,7 +25,7 @@ std::string probed_path(const ApplicationOptions& options) {
 
 std::string telling_line(const std::vector<std::string>& output) {
   if (output.empty()) return "";
-  const auto names_error = [](const std::string& line) { return line.find("Error:") != std::string::npos; };
+  const auto names_error = [](const std::string& line) { return line.contains("Error:"); };
   const auto found = std::find_if(output.rbegin(), output.rend(), names_error);
   return ", after the line '" + (found != output.rend() ? *found : output.back()) + "'";
 }

@@ -52,7 +52,7 @@ Result<std::string> find_change_set_aside(FileSystem& files, const std::string& 
     const std::string lost = DatabasePaths(data_dir, file.name).lost();
     if (file.checksum == Checksum() || !TRY(files.exists(lost))) continue;
     for (const std::string& entry : TRY(files.list(lost))) {
-      if (entry.find(hex16(file.checksum.value)) != std::string::npos) return file.name;
+      if (entry.contains(hex16(file.checksum.value))) return file.name;
     }
   }
   return std::string();

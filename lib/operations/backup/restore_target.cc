@@ -64,7 +64,7 @@ std::string RestoreTarget::path_of(const std::string& name) const { return share
 Status RestoreTarget::check(const std::string& name) {
   TRY(check_folders(name));
   const std::string path = path_of(name);
-  if (name.find('/') != std::string::npos) TRY(check_outside_of_nodes(directory_of(path)));
+  if (name.contains('/')) TRY(check_outside_of_nodes(directory_of(path)));
   TRY(check_replaced(path));
   for (const char* suffix : {"-wal", "-journal", "-shm"}) {
     const Result<bool> is_there = files_->exists(path + suffix);

@@ -21,7 +21,7 @@ std::string base64_of_hex(std::string_view hex) {
 // `members` have rows as their values. Only its depth tells a blob from a row whose first column is named blob.
 std::string with_base64_blobs(std::string_view members) {
   constexpr std::string_view kBlob = R"({"blob":")", kBlobEnd = "\"}";
-  if (members.find(kBlob) == members.npos) return std::string(members);
+  if (!members.contains(kBlob)) return std::string(members);
   std::string out;
   for (int depth = 0; !members.empty();) {
     size_t size = 1;

@@ -101,7 +101,7 @@ Result<Delivery::Receiver> webhook(const std::string& url, std::chrono::millisec
   if (std::any_of(token.begin(), token.end(), [](char c) { return c < ' ' || c > '~'; }))
     return Error(ErrorCode::kInvalid, "LITEFS_POST_TOKEN must be one line of ASCII text");
   if (!token.empty())
-    request.headers.push_back((token.find(' ') == token.npos ? "Authorization: Bearer " : "Authorization: ") + token);
+    request.headers.push_back((token.contains(' ') ? "Authorization: " : "Authorization: Bearer ") + token);
   const std::shared_ptr<HttpPool> pool = TRY(curl_http_pool(first_variable(environment, {"SSL_CERT_FILE"})));
   return Delivery::Receiver(Poster(pool, request, limit, patience, report));
 }

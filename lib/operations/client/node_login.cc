@@ -22,7 +22,7 @@ std::string or_variable(const std::string& given, const char* name) {
 
 // What comes along when a token is pasted.
 std::string without_wrapping(std::string token) {
-  std::erase_if(token, [](char c) { return std::string_view(" \t\r\n\"'").find(c) != std::string_view::npos; });
+  std::erase_if(token, [](char c) { return std::string_view(" \t\r\n\"'").contains(c); });
   constexpr std::string_view kScheme = "Bearer";
   return token.starts_with(kScheme) ? token.substr(kScheme.size()) : token;
 }

@@ -203,8 +203,7 @@ Result<following::FeedRequest> feed_request_of(const litefs_follow_request* give
   following::FeedRequest request;
   request.database = TRY(required_database(given->database));
   request.tables = strings_of(given->tables);
-  if (std::ranges::any_of(request.tables,
-                          [](const std::string& one) { return one.empty() || one.find(',') != one.npos; }))
+  if (std::ranges::any_of(request.tables, [](const std::string& one) { return one.empty() || one.contains(','); }))
     return Error(ErrorCode::kInvalid, "a table's name is empty or has a comma, for which a pattern has '?'");
   if (given->since.txid != 0) request.since = hex16(given->since.txid) + "/" + hex16(given->since.checksum);
   request.allows_snapshot = given->allows_snapshot != 0;

@@ -79,7 +79,7 @@ void await_late_node(const std::string& data_dir, std::chrono::steady_clock::tim
 Result<std::vector<std::string>> stores_of_call(CliCall& call, const std::string& command) {
   const bool is_for_all = kCommandsForAll.contains(command) || (command == "restore" && call.has("all")) ||
                           (command == "kept" && (call.words().empty() || call.words()[0] == "list"));
-  const bool has_url = !call.words().empty() && call.words().front().find("://") != std::string::npos;
+  const bool has_url = !call.words().empty() && call.words().front().contains("://");
   if ((!is_for_all && !kCommandsForOne.contains(command)) || call.has("data") || call.has("url") || has_url ||
       (call.has("from") && !call.has("into-cluster"))) {
     return std::vector<std::string>();

@@ -102,7 +102,7 @@ bool ApplicationCgroup::contains(const std::string& process) const {
   const std::string name = path_.substr(path_.rfind('/')) + "/";
   std::ifstream memberships(process + "/cgroup");
   for (std::string line; std::getline(memberships, line);) {
-    if (line.starts_with("0::")) return (line + "/").find(name) != std::string::npos;
+    if (line.starts_with("0::")) return (line + "/").contains(name);
   }
   return false;
 }

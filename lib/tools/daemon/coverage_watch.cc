@@ -195,7 +195,7 @@ std::string CoverageWatch::take_program_without_library(const ListedProcess& pro
   if (ended || told_programs_.contains(program) || told_programs_.size() == kSuspectsMax) return "";
   std::string maps;
   std::getline(std::ifstream(process.directory + "/maps"), maps, '\0');
-  const bool has_library = maps.find(kPreloadName) != std::string::npos;
+  const bool has_library = maps.contains(kPreloadName);
   if (has_library ? !is_static_sqlite_program(link) : process.is_halted() || maps.empty()) return "";
   told_programs_.insert(program);
   return program;

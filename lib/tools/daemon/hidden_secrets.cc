@@ -33,7 +33,7 @@ std::map<std::string, std::string> withdraw_variables(
 }
 
 bool has_any_secret(const std::string& value, const std::vector<std::string>& secrets) {
-  const auto is_in_it = [&](const std::string& secret) { return value.find(secret) != std::string::npos; };
+  const auto is_in_it = [&](const std::string& secret) { return value.contains(secret); };
   return std::any_of(secrets.begin(), secrets.end(), is_in_it);
 }
 

@@ -25,7 +25,7 @@ constexpr int kNotLoadedCode = 127;
 
 // `list` has a blank before and after each word.
 bool is_among(const std::string& word, std::string_view list) {
-  return !word.empty() && list.find(" " + word + " ") != std::string_view::npos;
+  return !word.empty() && list.contains(" " + word + " ");
 }
 
 bool is_interpreter(const fs::path& program) {
@@ -146,7 +146,7 @@ void InstallationSurvey::look_at_command(const std::string& role, const std::vec
     const bool is_compared = !options_.application.compared && !is_launcher(path) && !is_replicated(path);
     if (is_compared && is_regular(path) && !is_made_at_run_time(path))
       add_part(role + ", word " + std::to_string(i), path, digest_of_file(path));
-    const bool is_prefix = is_program && (is_launcher(word) || word.find('=') != std::string::npos);
+    const bool is_prefix = is_program && (is_launcher(word) || word.contains('='));
     is_program = is_prefix || (is_program && word == "-c") || is_among(word, " exec && ; ") || word.ends_with(';');
   }
 }
@@ -160,7 +160,7 @@ void InstallationSurvey::look_at_program(const std::string& path) {
   has_script_ = true;
   std::istringstream line(start.substr(2, start.find('\n') - 2));
   for (std::string word; line >> word;) {
-    if (word.starts_with('-') || word.find('=') != std::string::npos) continue;
+    if (word.starts_with('-') || word.contains('=')) continue;
     if (find_program(word).empty()) note_obstacle(("it lacks " + word).append(", which is to run ").append(path));
     if (!word.ends_with("/env")) break;
   }

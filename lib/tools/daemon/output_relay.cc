@@ -116,8 +116,8 @@ std::string without_routine_log(const std::string& text) {
     constexpr size_t kTimeBytes = sizeof "2026-12-25T09:30:00.250Z";
     const std::string_view words = std::string_view(line).substr(line.find("Z ") == kTimeBytes - 2 ? kTimeBytes : 0);
     const auto has_level = [&](const std::string& level) {
-      return (words.starts_with(level + " ") && words.find('=') != words.npos) ||
-             words.find(R"("level":")" + level + R"(","msg":)") != words.npos;
+      return (words.starts_with(level + " ") && words.contains('=')) ||
+             words.contains(R"("level":")" + level + R"(","msg":)");
     };
     if (!has_level("DEBUG") && !has_level("INFO") && !has_level("WARN")) rest.append(line).append("\n");
   }

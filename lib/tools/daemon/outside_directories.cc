@@ -49,9 +49,8 @@ bool is_for_passing_files(const std::string& directory) {
 
 bool is_passing_file(const fs::path& path) {
   const std::string name = path.filename();
-  return is_one_of(path.extension(), {".log", ".pid", ".lock"}) || name.ends_with("_log") ||
-         name.find(".log.") != std::string::npos || name.ends_with("_history") ||
-         FileName::parse(name).kind != FileKind::kDatabase;
+  return is_one_of(path.extension(), {".log", ".pid", ".lock"}) || name.ends_with("_log") || name.contains(".log.") ||
+         name.ends_with("_history") || FileName::parse(name).kind != FileKind::kDatabase;
 }
 
 // The directory at or above this one that is called `temp` or `cache`. Empty: there is none, or its place says more.

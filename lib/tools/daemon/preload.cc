@@ -123,7 +123,7 @@ Result<std::vector<std::string>> preload_variables(const std::string& data_dir, 
   if (need == PreloadNeed::kNone) return std::vector<std::string>();
   const char* const given = std::getenv("LD_PRELOAD");  // NOLINT(concurrency-mt-unsafe): no thread changes it
   std::string list = given ? given : "";
-  if (list.find(kPreloadName) == std::string::npos) {
+  if (!list.contains(kPreloadName)) {
     const std::string library = TRY(find_library(data_dir, need));
     list += list.empty() ? library : ":" + library;
   }

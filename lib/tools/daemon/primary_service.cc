@@ -40,7 +40,7 @@ Result<std::string> api_server_url() {
                  "KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set, so this process is not in a pod");
   }
   const std::string name = host;
-  return "https://" + (name.find(':') == name.npos ? name : "[" + name + "]") + ":" + port;
+  return "https://" + (name.contains(':') ? "[" + name + "]" : name) + ":" + port;
 }
 
 class SelectorKeeper final : public PrimaryService, private NodeWatcher {

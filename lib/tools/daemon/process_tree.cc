@@ -103,7 +103,7 @@ bool ListedProcess::is_halted() const {
   if (state != 'Z') return state == 'T' || state == 'X';
   // Only the main thread may have ended.
   return std::ranges::all_of(numbered_entries(directory + "/task"), [this](const std::string& thread) {
-    return std::string_view("TXZ").find(process_stat(directory + "/task/" + thread).state) != std::string_view::npos;
+    return std::string_view("TXZ").contains(process_stat(directory + "/task/" + thread).state);
   });
 }
 

@@ -27,7 +27,7 @@ std::string named_working_directory() {
 
 std::string find_program(const std::string& word, const std::string& directory) {
   std::error_code unknown;
-  if (word.find('/') != std::string::npos) {
+  if (word.contains('/')) {
     const std::string file = std::filesystem::path(directory) / word;
     return std::filesystem::is_regular_file(file, unknown) ? absolute_path(file) : "";
   }

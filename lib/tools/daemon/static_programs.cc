@@ -55,14 +55,14 @@ void add_shell_words(const std::string& text, const std::string& directory, std:
   std::istringstream lines(text);
   std::string before, entered;
   for (std::string line; std::getline(lines, line);) {
-    std::erase_if(line, [](char c) { return std::string_view("\"'{}").find(c) != std::string_view::npos; });
+    std::erase_if(line, [](char c) { return std::string_view("\"'{}").contains(c); });
     std::ranges::replace_if(
-        line, [](char c) { return std::string_view(";&|(`=").find(c) != std::string_view::npos; }, ' ');
+        line, [](char c) { return std::string_view(";&|(`=").contains(c); }, ' ');
     std::istringstream parts(line);
     for (std::string word; parts >> word && !word.starts_with('#'); before = word) {
       if (before == "cd") entered = std::filesystem::path(entered) / with_variable(word, directory);
       words.push_back({word, directory});
-      if (!entered.empty() && word.find('/') != std::string::npos && !word.starts_with('$'))
+      if (!entered.empty() && word.contains('/') && !word.starts_with('$'))
         words.push_back({std::filesystem::path(entered) / word, directory});
     }
   }
@@ -140,7 +140,7 @@ bool is_static_sqlite_program(const std::string& path) {
   if (loader->empty()) return file_contains(path, "SQLite format 3");
   // These drivers make their own system calls. A program that also has the driver with cgo usually prefers that.
   const std::string modules = section_of(path, ".go.buildinfo");
-  const auto has = [&](const std::string& name) { return modules.find("dep\t" + name + "\t") != std::string::npos; };
+  const auto has = [&](const std::string& name) { return modules.contains("dep\t" + name + "\t"); };
   return (has("modernc.org/sqlite") || has("github.com/ncruces/go-sqlite3")) && !has("github.com/mattn/go-sqlite3");
 }
 

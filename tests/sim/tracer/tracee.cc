@@ -43,7 +43,7 @@ pid_t await_status(pid_t which, pid_t running, int& status) {
     const pid_t found = waitpid(which, &status, __WALL);
     if (found >= 0 || errno != EINTR) return must(found, "waitpid");
     const std::string place = "/proc/" + std::to_string(running);
-    sleeps = read_file(place + "/status").find("State:\tS") == std::string::npos ? 0 : sleeps + 1;
+    sleeps = read_file(place + "/status").contains("State:\tS") ? sleeps + 1 : 0;
     if (sleeps == 3) throw std::runtime_error("a wait is not simulated: system call " + read_file(place + "/syscall"));
   }
 }
@@ -101,7 +101,7 @@ std::string Tracee::text(uint64_t address) const {
   for (;;) {
     const std::string part = bytes(address + content.size(), kStep - (address + content.size()) % kStep);
     content += part.c_str();
-    if (part.empty() || part.find('\0') != std::string::npos) return content;
+    if (part.empty() || part.contains('\0')) return content;
   }
 }
 

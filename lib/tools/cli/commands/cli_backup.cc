@@ -35,7 +35,7 @@ struct NamedBackup {
 };
 
 Result<NamedBackup> backup_named_by(CliCall& call, const std::string& word) {
-  if (word.find("://") != std::string::npos) {
+  if (word.contains("://")) {
     const ConfigSource source{.path = "", .text = litestream_config_of("/none/none.db", word)};
     return NamedBackup{TRY(with_store_flags(call, TRY(load_config(source)).options.backup))};
   }
@@ -81,7 +81,7 @@ Result<RestorePoint> chosen_transaction(CliCall& call) {
     return call.wrong_value("-txid: '" + text + "' is no transaction: give TXID or TXID/CHECKSUM, in hex");
   }
   RestorePoint point{.txid = position.value().txid};
-  if (text.find('/') != std::string::npos) point.checksum = position.value().checksum;
+  if (text.contains('/')) point.checksum = position.value().checksum;
   return point;
 }
 
@@ -207,7 +207,7 @@ Result<int> restore_command(CliCall& call) {
   // A database's name alone is the other form, with its file forgotten.
   const bool has_one_word =
       call.words().size() == 1 && !call.has("all") && !call.has("into-cluster") &&
-      (call.words()[0].find('/') != std::string::npos || call.has("o") || call.has("if-replica-exists") ||
+      (call.words()[0].contains('/') || call.has("o") || call.has("if-replica-exists") ||
        call.has("if-db-not-exists") || (!call.has("from") && backup_named_by(call, call.words()[0]).ok()));
   if (!has_one_word) TRY(check_restore_words(call));
   for (const char* flag : {"into-cluster", "integrity-check"}) TRY(call.exclude({"dry-run", flag}));

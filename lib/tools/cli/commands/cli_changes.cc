@@ -36,7 +36,7 @@ Result<following::FeedRequest> read_feed_request(CliCall& call) {
     return call.wrong_value("-post needs -cursor FILE, to resume after a restart");
   if (call.has("timeout") && !call.has("post"))
     return call.wrong_value("-timeout is for -post; see -retry-for and -no-follow");
-  if (call.has("since") && (since.find('/') == since.npos || !call.txid_of(since).ok()))
+  if (call.has("since") && (!since.contains('/') || !call.txid_of(since).ok()))
     return call.wrong_value("-since: '" + since + "' is not TXID/CHECKSUM, as 'litefs position' prints it");
   return following::FeedRequest{.database = call.words()[0],
                                 .since = since,

@@ -21,7 +21,7 @@ constexpr int kExitSkippedConflicts = 3;
 Result<RestorePoint> point_of_txid(const std::string& word) {
   const Position position = TRY(parse_txid_or_position(word));
   return RestorePoint{.txid = position.txid,
-                      .checksum = word.find('/') == word.npos ? std::nullopt : std::optional(position.checksum)};
+                      .checksum = word.contains('/') ? std::optional(position.checksum) : std::nullopt};
 }
 
 Result<RestorePoint> point_of_flag(CliCall& call, const std::string& flag) {
@@ -124,7 +124,7 @@ Result<int> history_command(CliCall& call) {
   PastRequest request = TRY(request_of_range(call));
   rows::HistoryView view{.is_json = call.has("json")};
   if (const std::string row = call.value("row"); call.has("row")) {
-    if (row.find(':') == row.npos) return call.wrong_value("-row takes TABLE:KEY, such as orders:7");
+    if (!row.contains(':')) return call.wrong_value("-row takes TABLE:KEY, such as orders:7");
     request.tables = {row.substr(0, row.find(':'))};
     view.key = row.substr(row.find(':') + 1);
   }

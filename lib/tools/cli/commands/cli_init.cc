@@ -53,7 +53,7 @@ bool is_dns_name(const std::string& host) {
 
 // An address in its usual spelling; empty for anything else.
 std::string as_ip_address(const std::string& host) {
-  const int family = host.find(':') == std::string::npos ? AF_INET : AF_INET6;
+  const int family = host.contains(':') ? AF_INET6 : AF_INET;
   in6_addr bytes{};
   char text[INET6_ADDRSTRLEN];
   return inet_pton(family, host.c_str(), &bytes) == 1 && inet_ntop(family, &bytes, text, sizeof text) ? text : "";
@@ -65,7 +65,7 @@ bool is_loopback_host(const std::string& host) {
 
 // Port 0: the word has none.
 Result<HostPort> parse_init_host(CliCall& call, const std::string& word) {
-  const bool has_port = word.find(':') != std::string::npos && !word.ends_with(']');
+  const bool has_port = word.contains(':') && !word.ends_with(']');
   Result<HostPort> parsed = parse_http_url("http://" + word + (has_port ? "" : ":1"));
   const std::string what = "'" + printable(word) + "' is not ";
   if (!parsed.ok() || word.ends_with('/'))
@@ -93,7 +93,7 @@ std::vector<std::string> init_application(CliCall& call) {
   const bool has_application = call.has("target") || call.has("app-dir") || call.has("files");
   const bool may_be_hosts = before < 2 && words.size() >= kInitHostsMin && !has_application;
   const auto is_plain_host = [&](const std::string& word) {
-    return word[0] != '-' && word.find('/') == std::string::npos && is_host(word);
+    return word[0] != '-' && !word.contains('/') && is_host(word);
   };
   if (first == words.end() ||
       (may_be_hosts && !names_program(*first) && std::all_of(first, words.end(), is_plain_host)))
@@ -118,7 +118,7 @@ Status plan_application(CliCall& call, InitPlan& plan) {
     if (!call.has(flag)) continue;
     const std::string text = call.value(flag);
     const auto parse = address == &plan.target ? parse_application_address : parse_listen_address;
-    const Result<HostPort> parsed = parse(text.find(':') == text.npos ? address->host + ":" + text : text);
+    const Result<HostPort> parsed = parse(text.contains(':') ? text : address->host + ":" + text);
     if (!parsed.ok()) return call.wrong_value(std::string("-") + flag + ": " + parsed.error().message());
     *address = parsed.value();
   }
@@ -350,7 +350,7 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   } else {
     text << "\nCopy each node's files to /etc on its machine:\n";
     for (const InitNode& node : plan.nodes) {
-      const bool is_ipv6 = node.name.find(':') != std::string::npos;
+      const bool is_ipv6 = node.name.contains(':');
       text << "  scp -p " << shell_word(node.directory) << "/" << plan.stem()
            << (plan.has_unit() ? "* root@" : ".* root@") << (is_ipv6 ? "'[" + node.name + "]'" : node.name)
            << ":/etc/\n";

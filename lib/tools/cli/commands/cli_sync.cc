@@ -115,7 +115,7 @@ Result<std::string> find_data_dir_of(const std::string& path) {
     above.erase(above.rfind('/'));
     const Result<std::vector<std::string>> entries = files->list(above + "/");
     for (const std::string& entry : entries.ok() ? entries.value() : std::vector<std::string>()) {
-      if (!entry.starts_with('.') || entry.find("litefs") == std::string::npos) continue;
+      if (!entry.starts_with('.') || !entry.contains("litefs")) continue;
       const std::string data_dir = (above + "/").append(entry), name = name_at_node(data_dir, path);
       if (!name.empty() && NodeClient(data_dir).fetch("GET", "/databases/" + percent_encode(name)).ok())
         return data_dir;

@@ -23,7 +23,7 @@ bool copy_variable(InitPlan& plan, const char* key, std::initializer_list<const 
 Status copy_credentials(CliCall& call, InitPlan& plan) {
   const std::string& url = plan.backup_url;
   if (url.starts_with("abs://")) {
-    if (url.find('@') == std::string::npos) copy_variable(plan, "account-name", {"AZURE_STORAGE_ACCOUNT"});
+    if (!url.contains('@')) copy_variable(plan, "account-name", {"AZURE_STORAGE_ACCOUNT"});
     if (copy_variable(plan, "sas-token", {"AZURE_STORAGE_SAS_TOKEN"}) ||
         copy_variable(plan, "account-key", {"AZURE_STORAGE_KEY", "AZURE_STORAGE_ACCOUNT_KEY"}))
       return {};
@@ -37,8 +37,8 @@ Status copy_credentials(CliCall& call, InitPlan& plan) {
   if (!copy_variable(plan, "access-key-id", {"AWS_ACCESS_KEY_ID", "LITESTREAM_ACCESS_KEY_ID"}) ||
       !copy_variable(plan, "secret-access-key", {"AWS_SECRET_ACCESS_KEY", "LITESTREAM_SECRET_ACCESS_KEY"}))
     return call.wrong_value("-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment");
-  if (url.find("region=") == std::string::npos) copy_variable(plan, "region", {"AWS_REGION", "AWS_DEFAULT_REGION"});
-  if (url.find("endpoint=") == std::string::npos)
+  if (!url.contains("region=")) copy_variable(plan, "region", {"AWS_REGION", "AWS_DEFAULT_REGION"});
+  if (!url.contains("endpoint="))
     copy_variable(plan, "endpoint", {"LITESTREAM_S3_ENDPOINT", "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
   return {};
 }
