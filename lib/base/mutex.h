@@ -2,8 +2,12 @@
 // (-Wthread-safety). Waits always have a deadline or a predicate that a stop can meet.
 #pragma once
 
+#include <pthread.h>
+
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
 #include <mutex>
 
 #if defined(__clang__)
@@ -50,26 +54,22 @@ class SCOPED_CAPABILITY MutexLock {
 class CondVar {
  public:
   void wait(Mutex& mutex) REQUIRES(mutex) NO_THREAD_SAFETY_ANALYSIS {
-    Held held(mutex);
-    cv_.wait(held.lock);
+    pthread_cond_wait(cv_.native_handle(), mutex.mutex_.native_handle());
   }
   // False when the deadline passed first.
   bool wait_until(Mutex& mutex, std::chrono::steady_clock::time_point deadline)
       REQUIRES(mutex) NO_THREAD_SAFETY_ANALYSIS {
-    Held held(mutex);
-    return cv_.wait_until(held.lock, deadline) == std::cv_status::no_timeout;
+    // Not cv_.wait_until(): a libstdc++ that was built for an old glibc, as conda-forge's is, waits by the wall clock.
+    // A step back of that clock would lengthen the wait by as much.
+    const int64_t ns = std::max<int64_t>(0, std::chrono::nanoseconds(deadline.time_since_epoch()).count());
+    const timespec until{.tv_sec = ns / 1'000'000'000, .tv_nsec = ns % 1'000'000'000};
+    pthread_cond_clockwait(cv_.native_handle(), mutex.mutex_.native_handle(), CLOCK_MONOTONIC, &until);
+    return std::chrono::steady_clock::now() < deadline;
   }
   void notify_one() { cv_.notify_one(); }
   void notify_all() { cv_.notify_all(); }
 
  private:
-  // A mutex that the caller holds, and keeps.
-  struct Held {
-    explicit Held(Mutex& mutex) : lock(mutex.mutex_, std::adopt_lock) {}
-    ~Held() { lock.release(); }
-    std::unique_lock<std::mutex> lock;
-  };
-
   std::condition_variable cv_;
 };
 

@@ -104,6 +104,8 @@ std::string fault(const Include& include) {
     bool library_room = place == "lib" && !may_call_system.contains(first_part(include.file.substr(4)));
     // Types, and the bits of FileInfo::mode, are not calls.
     bool harmless = include.header == "sys/types.h" || include.header == "sys/stat.h";
+    // The standard library's condition variable makes the same calls.
+    if (include.file == "lib/base/mutex.h" && include.header == "pthread.h") return "";
     bool system = kSystemHeaders.count(include.header) != 0 || (include.header.rfind("sys/", 0) == 0 && !harmless);
     return library_room && system ? "only env speaks to the operating system" : "";
   }

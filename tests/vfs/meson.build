@@ -9,6 +9,11 @@ test('vfs-cpp', executable('test_vfs_cpp', files('cpp_api_test.cc'), link_with: 
   dependencies: [sqlite_dep, threads_dep, doctest_dep], include_directories: public_inc,
   override_options: test_options, cpp_args: test_args), timeout: test_seconds)
 
+test('vfs-wall-clock', executable('test_vfs_wall_clock', files('wall_clock_test.cc'),
+  link_with: [liblitefs_shared, test_main_lib], dependencies: [sqlite_dep, threads_dep, doctest_dep],
+  include_directories: [public_inc, lib_inc], override_options: test_options, cpp_args: test_args,
+  export_dynamic: true), timeout: test_seconds)
+
 linked_tests = {}
 foreach name : ['pair', 'clients', 'fork', 'stopped', 'delete']
   linked_tests += {name: executable('test_vfs_' + name, files(name + '_test.cc'),
@@ -56,6 +61,6 @@ test('python-api', python, args: files('python_api_test.py'), depends: litefs_ex
 examples = meson.project_source_root() / 'examples'
 test('example-python', python, args: [examples / 'python/notes.py'], depends: litefs_extension,
   env: package_env, timeout: test_seconds)
-# It compiles SQLite.
+# It installs from npm.
 test('example-node', find_program('node_example_test.sh'), args: [examples / 'node', litefs_extension],
   suite: ['slow', 'full'], priority: 1, timeout: test_seconds)

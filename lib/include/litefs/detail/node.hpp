@@ -39,14 +39,6 @@ inline void change_members(OpenedNode& node, int action, const std::string& memb
   check(litefs_change_members(call.handle(), &request, call.control()));
 }
 
-// False: it was stopped.
-inline bool sleep_a_second(const std::stop_token& stop) {
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
-  std::condition_variable_any().wait_for(lock, stop, std::chrono::seconds(1), [] { return false; });
-  return !stop.stop_requested();
-}
-
 inline void work_for_term(const OpenedNode& node, const std::function<void(std::stop_token)>& work,
                           const std::stop_token& stop) {
   do {  // NOLINT(*-avoid-do-while): a pause comes only between two runs
@@ -55,7 +47,7 @@ inline void work_for_term(const OpenedNode& node, const std::function<void(std::
     } catch (...) {
       if (!stop.stop_requested()) node.log_failure("the primary's work");
     }
-  } while (sleep_a_second(stop));
+  } while (detail::sleep_until(stop, detail::Clock::now() + std::chrono::seconds(1)));
 }
 
 }  // namespace detail
@@ -169,7 +161,7 @@ inline Task Node::on_problem(std::function<void(const Problem&)> told) const {
         const auto known = before.find(problem.id);
         if ((known == before.end() || known->second != problem.lasts) && !stop.stop_requested()) told(problem);
       }
-    } while (detail::sleep_a_second(stop));
+    } while (detail::sleep_until(stop, detail::Clock::now() + std::chrono::seconds(1)));
   });
 }
 

@@ -13,6 +13,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <csignal>
+#include <future>
 #include <list>
 #include <litefs/detail/settings.hpp>
 #include <litefs/node.hpp>
@@ -25,6 +26,14 @@ namespace detail {
 
 using Clock = std::chrono::steady_clock;
 inline constexpr std::chrono::milliseconds kWaitDefault{30'000};
+
+// False: it was stopped. It waits on a future, as some builds of libstdc++ time a condition variable by the wall clock.
+inline bool sleep_until(const std::stop_token& stop, Clock::time_point deadline) {
+  std::promise<void> stopped;
+  const std::future<void> end = stopped.get_future();
+  const std::stop_callback at_stop(stop, [&] { stopped.set_value(); });
+  return end.wait_until(deadline) == std::future_status::timeout;
+}
 
 inline void check(int result) {
   if (result != LITEFS_OK) throw Error(static_cast<Errc>(result), litefs_last_message(result));
@@ -100,12 +109,17 @@ struct Changes {
 
   void note() {
     const std::lock_guard lock(mutex);
+    note_locked();
+  }
+  void note_locked() {
     ++count;
     changed.notify_all();
+    sleep.request_stop();
   }
 
   std::mutex mutex;
   std::condition_variable_any changed;
+  std::stop_source sleep;  // of the thread that serves the waits, until the next deadline
   std::uint64_t count = 0;
   std::uint64_t role_count = 0;
   Role role = Role::starting;
@@ -359,8 +373,7 @@ inline Task OpenedNode::start_wait(std::function<int(litefs_node*)> ask, Done do
                            std::make_shared<std::stop_callback<std::function<void()>>>(wait.stop, wake)};
   const std::lock_guard lock(changes_->mutex);
   changes_->added.push_back(std::move(pending));
-  ++changes_->count;
-  changes_->changed.notify_all();
+  changes_->note_locked();
   return task;
 }
 
@@ -375,8 +388,15 @@ inline void OpenedNode::serve_waits(const std::stop_token& stop, const std::shar
       const auto has_changed = [&] { return changes->count != seen; };
       Clock::time_point next = Clock::now() + kAskEvery;
       for (const Changes::Pending& wait : waits) next = std::min(next, wait.deadline);
-      waits.empty() ? changes->changed.wait(lock, stop, has_changed)
-                    : changes->changed.wait_until(lock, stop, next, has_changed);
+      if (waits.empty()) {
+        changes->changed.wait(lock, stop, has_changed);
+      } else if (!has_changed()) {
+        std::stop_source sleep = changes->sleep = {};
+        lock.unlock();
+        const std::stop_callback at_stop(stop, [&] { sleep.request_stop(); });
+        sleep_until(sleep.get_token(), next);
+        lock.lock();
+      }
       seen = changes->count;
       waits.splice(waits.end(), changes->added);
     }
