@@ -137,7 +137,7 @@ void FileIoOps::fail_write(fuse_req* request, const NodeView& view, uint64_t han
 void FileIoOps::wal_written(fuse_req* request, const NodeView& view, uint64_t handle, ByteView data, off_t offset,
                             size_t written) {
   NameState& name = *view.node.name;
-  const std::optional<uint64_t> frame = name.commit_frames.written(static_cast<uint64_t>(offset), data);
+  const std::optional<uint64_t> frame = name.commit_frames.written(static_cast<uint64_t>(offset), data, handle);
   const auto answer = [this, request, frame, written, file = view.file, state = view.node.name](const Status& passed) {
     const ByteView spoiled(kSpoiledFrameHeader);
     const pid_t thread = fuse_req_ctx(request)->pid;

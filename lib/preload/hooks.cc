@@ -7,6 +7,7 @@
 #include "preload/descriptor_table.h"
 #include "preload/exclusive_lock.h"
 #include "preload/file_paths.h"
+#include "preload/frame_writes.h"
 #include "preload/node_link.h"
 #include "preload/node_place.h"
 #include "preload/system.h"
@@ -58,6 +59,8 @@ struct HookedFile {
 };
 
 constinit DescriptorTable<HookedFile> hooked_files;
+// Apart from those, as it follows writes to files of which nothing else is known yet.
+constinit DescriptorTable<FrameWrites> frame_writes;
 // Until then all commits ask. The process has borrowed a replica's write lock, or has met a bar, so an earlier leave to
 // commit without asking may be out of date.
 std::atomic<int64_t> asks_until_ms{0};
@@ -76,6 +79,8 @@ bool is_zero(const uint8_t* bytes, size_t size) {
   while (size > 0 && bytes[size - 1] == 0) --size;
   return size == 0;
 }
+
+bool is_page_size(size_t size) { return size >= kPageBytesMin && size <= kPageBytesMax && (size & (size - 1)) == 0; }
 
 // What this process knows of the file that `fd` has open now. Null: it is no regular file, or there is no memory.
 HookedFile* current(int fd) {
@@ -143,6 +148,18 @@ bool may_be_frame_offset(off_t offset) {
   return false;
 }
 
+// Only pwrite() needs this: each SQLite that writes a frame's page first uses that call.
+FrameWrite follow_frames(int fd, const void* data, size_t size, off_t offset) {
+  constexpr off_t kFirstPageAt = kFirstFrameAt + kHeaderBytes;
+  const bool may_be_page = is_page_size(size) && offset >= kFirstPageAt &&
+                           (offset - kFirstPageAt) % static_cast<off_t>(size + kHeaderBytes) == 0;
+  if (!data || (!may_be_page && (size != kHeaderBytes || !may_be_frame_offset(offset)))) return FrameWrite::kOther;
+  const KeptErrno kept;
+  FrameWrites* const writes = frame_writes.make(fd);
+  if (!writes) return FrameWrite::kOther;
+  return writes->take(static_cast<uint64_t>(offset), static_cast<const uint8_t*>(data), size);
+}
+
 // Only a WAL may take a descriptor's entry, because a child of vfork() that writes another file shares the entry with
 // its parent. The node empties the WAL of a database that was replaced, also under a writer, so the name counts too.
 bool is_wal(int fd) {
@@ -181,13 +198,9 @@ Header withhold(int fd, const void* header, off_t offset) {
   return Header::kWithheld;
 }
 
-// After the write that has followed a withheld header.
-ssize_t commit(int fd, HookedFile& file, off_t offset, size_t size, ssize_t written) {
-  if (written < 0 && errno == EINTR) return written;
+// The withheld header's page is in the WAL. False: the commit is refused.
+bool commit(int fd, HookedFile& file) {
   file.is_withholding = false;
-  if (written < 0) return written;
-  if (static_cast<size_t>(written) != size) return fail(ENOSPC);
-  if (offset != file.header_offset + static_cast<off_t>(kHeaderBytes)) return fail(EIO);
   // The header stays on this stack while the node is asked, whatever other threads do to the descriptor's entry.
   CommitRequest request;
   request.offset_bytes = static_cast<uint64_t>(file.header_offset);
@@ -198,11 +211,21 @@ ssize_t commit(int fd, HookedFile& file, off_t offset, size_t size, ssize_t writ
   // A header without a checksum commits nothing. After the answer it could undo the checksum that a replica's node
   // writes as it publishes the frame.
   const bool lacks_checksum = is_zero(request.header + kSaltsAt, kHeaderBytes - kSaltsAt);
-  if (lacks_checksum && !put_header()) return fail(EIO);
-  if (ask(fd, "-wal", file, request).is_accepted == 0) return fail(EIO);
+  if (lacks_checksum && !put_header()) return false;
+  if (ask(fd, "-wal", file, request).is_accepted == 0) return false;
   if (file.free_until_ms == 0) has_waited = true;
   file.awaits_checksum = lacks_checksum;
-  return lacks_checksum || put_header() ? written : fail(EIO);
+  return lacks_checksum || put_header();
+}
+
+// After the write that has followed a withheld header.
+ssize_t commit_after_page(int fd, HookedFile& file, off_t offset, size_t size, ssize_t written) {
+  if (written < 0 && errno == EINTR) return written;
+  file.is_withholding = false;
+  if (written < 0) return written;
+  if (static_cast<size_t>(written) != size) return fail(ENOSPC);
+  if (offset != file.header_offset + static_cast<off_t>(kHeaderBytes)) return fail(EIO);
+  return commit(fd, file) ? written : fail(EIO);
 }
 
 // ---- a database without a WAL ----
@@ -250,8 +273,8 @@ bool is_committed_first_page(const void* data, size_t size, off_t offset) {
   constexpr char kMagic[] = "SQLite format 3";
   constexpr size_t kWriteVersionAt = 18, kChangeCounterAt = 24;
   const auto* const page = static_cast<const uint8_t*>(data);
-  return offset == 0 && size >= kPageBytesMin && size <= kPageBytesMax && (size & (size - 1)) == 0 && page &&
-         memcmp(page, kMagic, sizeof kMagic) == 0 && page[kWriteVersionAt] == 1 && !is_zero(page + kChangeCounterAt, 4);
+  return offset == 0 && is_page_size(size) && page && memcmp(page, kMagic, sizeof kMagic) == 0 &&
+         page[kWriteVersionAt] == 1 && !is_zero(page + kChangeCounterAt, 4);
 }
 
 // A commit writes its pages in ascending order. So a step back is the next transaction, of a connection that has kept
@@ -427,7 +450,7 @@ HookedFile* in_transaction(int fd) {
 template <class Write>
 ssize_t write_in_transaction(int fd, HookedFile& file, const void* data, size_t size, off_t offset,
                              const Write& write) {
-  if (file.is_withholding) return commit(fd, file, offset, size, write());
+  if (file.is_withholding) return commit_after_page(fd, file, offset, size, write());
   const off_t committed_end = file.committed_end;
   if (!note_exclusive_write(fd, file, data, size, offset)) return fail(EIO);
   const ssize_t written = write();
@@ -452,12 +475,15 @@ __attribute__((noinline)) void tell_node_of_emptying(const char* path) {
 bool has_held_commit() { return has_waited; }
 
 ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
+  const FrameWrite part = follow_frames(fd, data, size, offset);
   if (HookedFile* file = in_transaction(fd))
     return write_in_transaction(fd, *file, data, size, offset, [&] { return next_pwrite(fd, data, size, offset); });
   if (is_committed_first_page(data, size, offset) && commits_without_locks(fd)) return fail(EIO);
   const Header header = may_be_commit_header(data, size) ? withhold(fd, data, offset) : Header::kWritten;
   if (header == Header::kWritten) return next_pwrite(fd, data, size, offset);
-  return header == Header::kWithheld ? static_cast<ssize_t>(kHeaderBytes) : fail(EIO);
+  if (header == Header::kRefused) return fail(EIO);
+  const bool has_page = part == FrameWrite::kCommitHeader || part == FrameWrite::kRewrittenHeader;
+  return !has_page || commit(fd, *hooked_files.find(fd)) ? static_cast<ssize_t>(kHeaderBytes) : fail(EIO);
 }
 
 // Some builds of SQLite seek before each write.
@@ -541,7 +567,10 @@ int hooked_open(const char* path, int flags, int mode) {
   if (fd >= 0 && (flags & O_TRUNC) != 0) tell_node_of_emptying(path);
   if (fd >= 0) forget_joining(fd);
   if (fd < 0 || !has_sqlite_flags(flags)) return fd;
-  if (HookedFile* file = hooked_files.find(fd); file && file->pid == this_pid()) *file = {};
+  if (HookedFile* const file = hooked_files.find(fd); !file || file->pid == 0 || file->pid == this_pid()) {
+    if (file && file->pid != 0) *file = {};
+    if (FrameWrites* const writes = frame_writes.find(fd)) *writes = {};
+  }
   note_opened_path(fd, path);
   return fd;
 }

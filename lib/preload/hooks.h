@@ -4,7 +4,8 @@
 //
 // In WAL mode:
 // 1. A commit frame's header stays in memory, unless it has no checksum. So a crash leaves no commit in the WAL.
-// 2. The frame's page is written, and the node is asked. It logs the transaction, and waits for the replicas.
+// 2. Once the frame's page is written (frame_writes.h), the node is asked. It logs the transaction, and waits for the
+//    replicas.
 // 3. The header is written, and SQLite publishes the commit. After a refusal the write fails instead.
 //
 // A new database has no WAL until the node has taken it in:

@@ -1,30 +1,37 @@
 // Finds the end of a transaction among the writes to a WAL, before SQLite publishes it in the wal-index.
 //
-// SQLite writes a frame in two calls: its header, then its page (walWriteOneFrame of wal.c). When the page of a commit
-// frame is written, all pages of the transaction are final. Checksums may be written behind that (walRewriteChecksums):
-// these are headers that no page follows. Thread rule: the WAL's one writer at a time.
+// When a commit frame is whole, all pages of the transaction are final. Checksums may be written behind that
+// (walRewriteChecksums of wal.c). Thread rule: any thread.
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <optional>
+#include <utility>
 
+#include "base/mutex.h"
+#include "preload/frame_writes.h"
 #include "sqlite/wal.h"
 
 namespace litefs {
 
 class CommitFrameWatch {
  public:
-  // Takes each write, in order. Answers the offset of the commit frame that this one completes.
-  std::optional<uint64_t> written(uint64_t offset_bytes, ByteView data) {
-    const bool begins_commit = data.size() == kWalFrameHeaderBytes && load_be32(data.data() + 4) != 0;
-    const uint64_t header = header_offset_.exchange(begins_commit ? offset_bytes : 0);
-    if (header == 0 || offset_bytes != header + kWalFrameHeaderBytes) return std::nullopt;
-    return header;
+  // Takes each write, in order. Answers the offset of the commit frame that this one completes. `writer` tells apart
+  // the connections that share this watch, as each may have another SQLite.
+  std::optional<uint64_t> written(uint64_t offset_bytes, ByteView data, uint64_t writer = 0) {
+    const MutexLock lock(mutex_);
+    if (std::exchange(writer_, writer) != writer) writes_ = {};
+    switch (writes_.take(offset_bytes, data.data(), data.size())) {
+      case FrameWrite::kCommitPage: return offset_bytes - kWalFrameHeaderBytes;
+      case FrameWrite::kCommitHeader: return offset_bytes;
+      default: return std::nullopt;
+    }
   }
 
  private:
-  std::atomic<uint64_t> header_offset_{0};  // 0: the last write was no commit frame's header
+  Mutex mutex_;
+  uint64_t writer_ GUARDED_BY(mutex_) = 0;
+  FrameWrites writes_ GUARDED_BY(mutex_);
 };
 
 // The header of a commit frame that its writer keeps in memory until the commit is accepted. So no crash leaves a

@@ -21,7 +21,7 @@ endforeach
 # The drivers of docs/reference/drivers.md.
 foreach name, suite : {'python': ['slow'], 'conda_python': ['slow'], 'php': ['slow'], 'perl': ['slow'],
                        'ruby': ['slow'], 'static': ['slow'], 'go_without_cgo': ['slow'],
-                       'node_sqlite': ['slow', 'full'], 'better_sqlite3': ['slow', 'full'], 'bun': ['slow', 'full'],
+                       'node_sqlite': ['slow', 'full'], 'better_sqlite3': ['slow'], 'bun': ['slow', 'full'],
                        'java': ['slow', 'full'], 'go_with_cgo': ['slow', 'full'], 'musl': ['slow', 'full']}
   test('driver ' + name, python, args: [files('drivers_test.py'), name], suite: suite, kwargs: web_settings)
 endforeach
