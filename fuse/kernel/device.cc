@@ -100,9 +100,13 @@ Result<std::unique_ptr<Device>> Device::open(const fuse_lowlevel_ops& operations
   fuse_custom_io io = {};
   io.read = read_request;
   io.writev = write_reply;
-  if (!device->session_ || fuse_session_custom_io(device->session_, &io, fd.get()) != 0) {
-    return Error(ErrorCode::kUnavailable, "libfuse cannot make a session");
+  const int result = device->session_ ? fuse_session_custom_io(device->session_, &io, fd.get()) : -EINVAL;
+  if (result == -ENOTSUP) {
+    return Error(ErrorCode::kUnavailable,
+                 "this libfuse was built without -Denable-custom-io=true, which the mount needs: take a package of "
+                 "litefs, or build it with --force-fallback-for=fuse3");
   }
+  if (result != 0) return Error(ErrorCode::kUnavailable, "libfuse cannot make a session");
   fd.release();
   return device;
 }
