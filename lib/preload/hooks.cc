@@ -58,9 +58,14 @@ struct HookedFile {
   uint8_t header[kHeaderBytes];
 };
 
+struct FollowedWal {
+  int pid;
+  FrameWrites writes;
+};
+
 constinit DescriptorTable<HookedFile> hooked_files;
-// Apart from those, as it follows writes to files of which nothing else is known yet.
-constinit DescriptorTable<FrameWrites> frame_writes;
+// Apart from those, as current() would forget the first part of a frame.
+constinit DescriptorTable<FollowedWal> followed_wals;
 // Until then all commits ask. The process has borrowed a replica's write lock, or has met a bar, so an earlier leave to
 // commit without asking may be out of date.
 std::atomic<int64_t> asks_until_ms{0};
@@ -79,8 +84,6 @@ bool is_zero(const uint8_t* bytes, size_t size) {
   while (size > 0 && bytes[size - 1] == 0) --size;
   return size == 0;
 }
-
-bool is_page_size(size_t size) { return size >= kPageBytesMin && size <= kPageBytesMax && (size & (size - 1)) == 0; }
 
 // What this process knows of the file that `fd` has open now. Null: it is no regular file, or there is no memory.
 HookedFile* current(int fd) {
@@ -148,17 +151,7 @@ bool may_be_frame_offset(off_t offset) {
   return false;
 }
 
-// Only pwrite() needs this: each SQLite that writes a frame's page first uses that call.
-FrameWrite follow_frames(int fd, const void* data, size_t size, off_t offset) {
-  constexpr off_t kFirstPageAt = kFirstFrameAt + kHeaderBytes;
-  const bool may_be_page = is_page_size(size) && offset >= kFirstPageAt &&
-                           (offset - kFirstPageAt) % static_cast<off_t>(size + kHeaderBytes) == 0;
-  if (!data || (!may_be_page && (size != kHeaderBytes || !may_be_frame_offset(offset)))) return FrameWrite::kOther;
-  const KeptErrno kept;
-  FrameWrites* const writes = frame_writes.make(fd);
-  if (!writes) return FrameWrite::kOther;
-  return writes->take(static_cast<uint64_t>(offset), static_cast<const uint8_t*>(data), size);
-}
+bool lacks_checksum(const uint8_t* header) { return is_zero(header + kSaltsAt, kHeaderBytes - kSaltsAt); }
 
 // Only a WAL may take a descriptor's entry, because a child of vfork() that writes another file shares the entry with
 // its parent. The node empties the WAL of a database that was replaced, also under a writer, so the name counts too.
@@ -171,6 +164,25 @@ bool is_wal(int fd) {
   return look_up(fd, "-wal", nullptr) == Served::kYes;
 }
 
+// Only pwrite() needs this: each SQLite that writes a frame's page first uses that call.
+FrameWrite follow_frames(int fd, const void* data, size_t size, off_t offset) {
+  constexpr off_t kFirstPageAt = kFirstFrameAt + kHeaderBytes;
+  const bool may_be_page = is_page_size(size) && offset >= kFirstPageAt &&
+                           (offset - kFirstPageAt) % static_cast<off_t>(size + kHeaderBytes) == 0;
+  const auto offset_bytes = static_cast<uint64_t>(offset);
+  FollowedWal* wal = followed_wals.find(fd);
+  const bool may_be_part = may_be_page || (size == kHeaderBytes && may_be_frame_offset(offset)) ||
+                           (wal && wal->writes.is_continued_at(offset_bytes));
+  if (!may_be_part || !data) return FrameWrite::kOther;
+  if (const int pid = this_pid(); !wal || wal->pid != pid) {
+    const KeptErrno kept;
+    wal = is_wal(fd) ? followed_wals.make(fd) : nullptr;
+    if (!wal) return FrameWrite::kOther;
+    *wal = {.pid = pid, .writes = {}};
+  }
+  return wal->writes.take(offset_bytes, static_cast<const uint8_t*>(data), size);
+}
+
 enum class Header { kWritten, kWithheld, kRefused };
 
 // What is to become of a write that may be a commit frame's header.
@@ -179,23 +191,24 @@ Header withhold(int fd, const void* header, off_t offset) {
   const KeptErrno kept;
   HookedFile* file = hooked_files.find(fd);
   // SQLite can put another WAL at this descriptor only by open(), which clears the entry.
-  if (file && file->is_wal && is_free(*file, boottime_ms()) && file->pid == this_pid()) return Header::kWritten;
-  if (!file || !file->is_wal || !is_current(fd, *file)) {
+  const bool has_leave = file && file->is_wal && is_free(*file, boottime_ms()) && file->pid == this_pid();
+  if (!has_leave && (!file || !file->is_wal || !is_current(fd, *file))) {
     if (!is_wal(fd)) return Header::kWritten;
     file = current(fd);
     if (file) file->is_wal = true;
   }
-  if (!must_ask(fd, "-wal", file)) return Header::kWritten;
-  if (!file) return Header::kRefused;
-  const bool is_rewrite = file->awaits_checksum && offset == file->header_offset &&
+  const bool asks = !has_leave && must_ask(fd, "-wal", file);
+  if (!file) return asks ? Header::kRefused : Header::kWritten;
+  // A commit is decided at its first header. No page follows the second, which only brings the checksum.
+  const bool is_rewrite = std::exchange(file->awaits_checksum, false) && offset == file->header_offset &&
                           memcmp(header, file->header, kSaltsAt) == 0 &&
                           memcmp(header, file->header, kHeaderBytes) != 0;
-  file->awaits_checksum = false;
   if (is_rewrite) return Header::kWritten;
   memcpy(file->header, header, kHeaderBytes);
   file->header_offset = offset;
-  file->is_withholding = true;
-  return Header::kWithheld;
+  file->is_withholding = asks;
+  file->awaits_checksum = !asks && lacks_checksum(file->header);
+  return asks ? Header::kWithheld : Header::kWritten;
 }
 
 // The withheld header's page is in the WAL. False: the commit is refused.
@@ -205,17 +218,19 @@ bool commit(int fd, HookedFile& file) {
   CommitRequest request;
   request.offset_bytes = static_cast<uint64_t>(file.header_offset);
   memcpy(request.header, file.header, kHeaderBytes);
-  const auto put_header = [&] {
-    return syscall(SYS_pwrite64, fd, request.header, kHeaderBytes, request.offset_bytes) == kHeaderBytes;
+  const auto put = [&](size_t from, long size) {
+    return syscall(SYS_pwrite64, fd, request.header + from, size, request.offset_bytes + from) == size;
   };
+  // In two pieces, as a mount would take a whole header behind its page for a commit of which the node knows nothing.
+  const auto put_header = [&] { return put(0, kSaltsAt) && put(kSaltsAt, kHeaderBytes - kSaltsAt); };
   // A header without a checksum commits nothing. After the answer it could undo the checksum that a replica's node
   // writes as it publishes the frame.
-  const bool lacks_checksum = is_zero(request.header + kSaltsAt, kHeaderBytes - kSaltsAt);
-  if (lacks_checksum && !put_header()) return false;
+  const bool is_incomplete = lacks_checksum(request.header);
+  if (is_incomplete && !put_header()) return false;
   if (ask(fd, "-wal", file, request).is_accepted == 0) return false;
   if (file.free_until_ms == 0) has_waited = true;
-  file.awaits_checksum = lacks_checksum;
-  return lacks_checksum || put_header();
+  file.awaits_checksum = is_incomplete;
+  return is_incomplete || put_header();
 }
 
 // After the write that has followed a withheld header.
@@ -479,7 +494,8 @@ ssize_t hooked_pwrite(int fd, const void* data, size_t size, off_t offset) {
   if (HookedFile* file = in_transaction(fd))
     return write_in_transaction(fd, *file, data, size, offset, [&] { return next_pwrite(fd, data, size, offset); });
   if (is_committed_first_page(data, size, offset) && commits_without_locks(fd)) return fail(EIO);
-  const Header header = may_be_commit_header(data, size) ? withhold(fd, data, offset) : Header::kWritten;
+  const bool is_page = part == FrameWrite::kPage || part == FrameWrite::kCommitPage;
+  const Header header = !is_page && may_be_commit_header(data, size) ? withhold(fd, data, offset) : Header::kWritten;
   if (header == Header::kWritten) return next_pwrite(fd, data, size, offset);
   if (header == Header::kRefused) return fail(EIO);
   const bool has_page = part == FrameWrite::kCommitHeader || part == FrameWrite::kRewrittenHeader;
@@ -567,10 +583,8 @@ int hooked_open(const char* path, int flags, int mode) {
   if (fd >= 0 && (flags & O_TRUNC) != 0) tell_node_of_emptying(path);
   if (fd >= 0) forget_joining(fd);
   if (fd < 0 || !has_sqlite_flags(flags)) return fd;
-  if (HookedFile* const file = hooked_files.find(fd); !file || file->pid == 0 || file->pid == this_pid()) {
-    if (file && file->pid != 0) *file = {};
-    if (FrameWrites* const writes = frame_writes.find(fd)) *writes = {};
-  }
+  if (HookedFile* file = hooked_files.find(fd); file && file->pid == this_pid()) *file = {};
+  if (FollowedWal* wal = followed_wals.find(fd); wal && wal->pid == this_pid()) *wal = {};
   note_opened_path(fd, path);
   return fd;
 }

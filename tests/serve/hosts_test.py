@@ -313,4 +313,20 @@ class ChosenFiles(ServeCase):
         self.assertEqual(host.ask("commit", 2), BUSY)
 
 
+class AsynchronousCommits(ServeCase):
+    def test_a_commit_whose_leave_ends_before_its_checksums_is_whole(self):
+        node = self.node(serve={"preload": True}).start()
+        host = Host(self, [node.program, "run", "--", HOST], cwd=node.directory)
+        host.ask("open", node.mount / "app.db")
+        host.does("sql", f"{WAL}; {CREATE}; PRAGMA cache_size=5; CREATE TABLE big AS WITH RECURSIVE n(x) AS "
+                  "(SELECT 1 UNION SELECT x + 1 FROM n WHERE x < 50) SELECT randomblob(3000) AS x FROM n")
+        host.does("pause-before-checksums").does("commit", 1)
+        fill = "UPDATE big SET x = randomblob(3000)"
+        host.does("sql", f"BEGIN; {fill}; {fill}; {insert(2)}; COMMIT")
+        self.assertEqual(host.ask("pause-before-checksums"), 1)
+        host.does("commit", 3)
+        node.output("verify")
+        self.assertEqual(node.sql("app.db", ROWS), [(1,), (2,), (3,)])
+
+
 main()

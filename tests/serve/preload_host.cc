@@ -143,6 +143,26 @@ int commit(const std::string& value) {
   return code;
 }
 
+// Makes SQLite pause between the two headers of a commit frame, the first of which has no checksum. That is for longer
+// than any leave to commit without asking. Returns how often it has paused.
+int pause_before_checksums(const std::string& /*nothing*/) {
+  static int pauses = 0;
+  static off_t awaited = 0;
+  const auto paused_pwrite = +[](int fd, const void* data, size_t size, off_t offset) {
+    constexpr char kZeros[16] = {};
+    const auto* const header = static_cast<const char*>(data);
+    if (size == sizeof kRecord && memcmp(header + 4, kZeros, 4) != 0) {
+      if (offset == awaited) ++pauses, usleep(1'200'000);
+      awaited = memcmp(header + 8, kZeros, sizeof kZeros) == 0 ? offset : 0;
+    }
+    return pwrite(fd, data, size, offset);
+  };
+  sqlite3_vfs* const vfs = sqlite3_vfs_find("unix");
+  for (const char* name : {"pwrite", "pwrite64"})
+    vfs->xSetSystemCall(vfs, name, reinterpret_cast<sqlite3_syscall_ptr>(paused_pwrite));
+  return pauses;
+}
+
 // The connection is left as it is, without its descriptors.
 int replace_descriptors(const std::string& how) {
   db = nullptr;
@@ -181,6 +201,8 @@ void answer_commands() {
   const std::map<std::string, std::function<int(const std::string&)>> commands = {
       {"open", open_database},
       {"commit", commit},
+      {"sql", [](const std::string& sql) { return sqlite3_exec(db, sql.c_str(), nullptr, nullptr, nullptr); }},
+      {"pause-before-checksums", pause_before_checksums},
       {"patience", [](const std::string& ms) { return sqlite3_busy_timeout(db, std::stoi(ms)); }},
       {"disturb", disturb},
       {"rounds", [](const std::string&) { return rounds.load(); }},

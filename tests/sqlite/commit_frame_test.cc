@@ -67,13 +67,19 @@ TEST_CASE("the last frame of padding has its header first in each release") {
 TEST_CASE("a piece of a page that is as long as a header is not taken for one") {
   const Bytes bytes(4096, 1);
   const auto piece = [&](size_t size) { return ByteView(bytes).first(size); };
-  for (const size_t cut : {size_t{24}, size_t{4096 - 24}}) {
-    CommitFrameWatch watch;
-    CHECK(!watch.written(56, piece(4096)));
-    CHECK(watch.written(32, piece(24)) == 32);
-    CHECK(!watch.written(4152, piece(24)));
-    CHECK(watch.written(4176, piece(cut)) == 4152);
-    CHECK(!watch.written(4176 + cut, piece(4096 - cut)));
+  for (const bool is_page_first : {false, true}) {
+    for (const size_t cut : {size_t{8}, size_t{24}, size_t{488}, size_t{512}, size_t{4096 - 24}}) {
+      CommitFrameWatch watch;
+      const auto commit = [&](uint64_t at) {
+        CHECK(!(is_page_first ? watch.written(at + 24, piece(4096)) : watch.written(at, piece(24))));
+        CHECK((is_page_first ? watch.written(at, piece(24)) : watch.written(at + 24, piece(4096))) == at);
+      };
+      commit(32);
+      CHECK(!watch.written(4152, piece(24)));
+      CHECK(watch.written(4176, piece(cut)) == 4152);
+      CHECK(!watch.written(4176 + cut, piece(4096 - cut)));
+      commit(8272);
+    }
   }
 }
 
