@@ -77,9 +77,9 @@ struct WalWriter::State {
   // before the files.
   WalWriterFiles files;
   std::unique_ptr<LockClient> locks;
-  std::optional<HeldLock> shared;  // the database
-  std::optional<HeldLock> write;   // WAL_WRITE
-  std::optional<HeldLock> read;    // in its place, while that is lent
+  std::optional<HeldLock> shared;         // the database
+  std::optional<HeldLock> write;          // WAL_WRITE
+  std::optional<HeldLock> read;           // in its place, while that is lent
   std::optional<HeldLock> no_checkpoint;  // READ0, during a loan
   std::optional<HeldLock> probe;          // READ0, while transactions are watched for
   bool is_lent_for_checkpoint = false;
@@ -180,6 +180,10 @@ void WalWriter::lend() {
 }
 
 bool WalWriter::is_unread() { return state_->lock_shm(wal_read_lock(0), kWalReaders, LockKind::kExclusive).ok(); }
+
+bool WalWriter::awaits_readers() {
+  return frames_to_checkpoint() == 0 && !state_->lock_shm(wal_read_lock(1), kWalReaders - 1, LockKind::kExclusive).ok();
+}
 
 Status WalWriter::restart_if_unread() {
   CHECK(state_->phase == State::Phase::kIdle);

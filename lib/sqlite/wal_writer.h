@@ -138,6 +138,8 @@ class WalWriter {
   Result<bool> has_lost_files();
   // Whether no transaction is open.
   bool is_unread();
+  // Whether all frames are checkpointed, and only transactions that began before that keep the WAL from a restart.
+  bool awaits_readers();
   // Restarts a WAL that is completely checkpointed, so that no transaction notices. kBusy: one is open.
   Status restart_if_unread();
 

@@ -69,15 +69,12 @@ class Transactions(ForwardCase):
         self.assert_sound(nodes, [1, 2])
 
     def test_the_wal_stays_bounded_under_a_writer_that_never_pauses(self):
-        def stays_bounded():
-            """A restart needs a moment without the writer's read lock, which a starved node can miss."""
-            nodes = self.nodes("serve", "serve")
+        for way in "serve", "mount", "vfs":
+            nodes = self.nodes("serve", way)
             self.writer(nodes[1]).sql("PRAGMA synchronous=OFF", BLOBS, blobs(250),
-                                      *["UPDATE blobs SET x = zeroblob(2990) || randomblob(10)"] * 150)
-            size_bytes = (nodes[1].mount / "app.db-wal").stat().st_size
+                                      *["UPDATE blobs SET x = zeroblob(2990) || randomblob(10)"] * 75)
+            self.assertLess((nodes[1].data / "db/app.db-wal").stat().st_size, 40 << 20, way)
             self.assert_sound(nodes)
-            return size_bytes < 110 << 20
-        until(stays_bounded)
 
     def test_a_lone_writer_that_reads_first_has_no_conflict_after_a_checkpoint(self):
         for way in "serve", "mount", "vfs":

@@ -11,9 +11,11 @@ namespace {
 
 // From this size on, the WAL is restarted after a loan, if no transaction is open.
 constexpr uint32_t kRestartBytes = 4u << 20;
-// A writer that waits for its turn has a read lock. If there always is one, it is sent back once for each so many
+// A writer that waits for its turn has a read lock. If there always is one, writers are sent back after each so many
 // bytes.
 constexpr uint32_t kPauseEveryBytes = 32u << 20;
+// How often, at most. A queued writer asks twice before it gives its read lock up (preload/writer_queue.h).
+constexpr int kPauseRefusalsMax = 8;
 
 Error no_loan() { return {ErrorCode::kReadOnly, "the commit is refused: this replica has no turn to write"}; }
 
@@ -37,7 +39,7 @@ Status WriterLoan::begin(WalWriter::Lending how, bool is_for_halt) {
     return Error(ErrorCode::kBusy, "'" + state_.paths.name() + "' cannot be written here now");
   if (how == WalWriter::Lending::kReleased && !replica_.wal_users().may_release_lock())
     return Error(ErrorCode::kUnavailable, "connections from when this node was the primary have to be closed first");
-  TRY(make_room());
+  TRY(make_room(is_for_halt));
   const bool lends_file = is_for_halt && !state_.env.sharing.uses_real_files && replica_.wal_users().may_lend_file();
   Status lent = files_.writer->begin_loan(how, lends_file || paused_at_frame_ != 0);
   if (files_.writer->end() != state_.current().anchor) state_.move_anchor(files_.writer->end());
@@ -66,12 +68,18 @@ Status WriterLoan::check_write(uint64_t offset_bytes, ByteView data) {
   return Error(ErrorCode::kReadOnly, "the connection's last commit has happened after all; open the database again");
 }
 
-Status WriterLoan::make_room() {
+Status WriterLoan::make_room(bool is_for_halt) {
   const uint32_t frames = files_.writer->end().frame;
   if (frames < paused_at_frame_) paused_at_frame_ = 0;
-  if (frames - paused_at_frame_ < kPauseEveryBytes / state_.control().page_size) return {};
-  paused_at_frame_ = frames;
-  applier_.try_checkpoint();
+  if (frames - paused_at_frame_ >= kPauseEveryBytes / state_.control().page_size) {
+    paused_at_frame_ = frames;
+    pause_refusals_ = 0;
+    applier_.try_checkpoint();
+  } else if (is_for_halt || frames == 0 || frames != paused_at_frame_ || pause_refusals_ == kPauseRefusalsMax ||
+             !files_.writer->awaits_readers()) {
+    return {};
+  }
+  ++pause_refusals_;
   return Error(ErrorCode::kBusy, "the WAL is being restarted");
 }
 

@@ -59,7 +59,7 @@ class WriterLoan {
   };
 
   Status end_locked() REQUIRES(capture_mutex);
-  Status make_room() REQUIRES(capture_mutex);
+  Status make_room(bool is_for_halt) REQUIRES(capture_mutex);
   void restart_wal_if_unread() REQUIRES(capture_mutex);
   Result<Proposed> read_frames(const CommitPoint& point) REQUIRES(capture_mutex);
   Result<bool> is_padding(const CommitPoint& point) REQUIRES(capture_mutex);
@@ -77,7 +77,8 @@ class WriterLoan {
   std::vector<std::pair<Pgno, Checksum>> hashes_ GUARDED_BY(capture_mutex);  // of the pages that it changes
   bool is_for_checkpoint_ GUARDED_BY(capture_mutex) = false;
   uint32_t paused_at_frame_ GUARDED_BY(capture_mutex) = 0;
-  std::atomic<uint64_t> published_bytes_{0};  // of the WAL, while the database's lock is lent
+  int pause_refusals_ GUARDED_BY(capture_mutex) = 0;  // at that frame
+  std::atomic<uint64_t> published_bytes_{0};          // of the WAL, while the database's lock is lent
 };
 
 }  // namespace litefs
