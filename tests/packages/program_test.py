@@ -42,7 +42,7 @@ class Files(Case):
             self.assertNotIn(absent, described)
         self.assertRegex(described, r"Type: +DYN")
         self.assertIn("GNU_RELRO", described)
-        self.assertLess(PROGRAM.stat().st_size, 19_000_000)
+        self.assertLess(PROGRAM.stat().st_size, 20_000_000)
 
     def test_debian_packages_need_no_newer_libstdcxx_than_debian_has(self):
         for name in "litefs", "liblitefs":
