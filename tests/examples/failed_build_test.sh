@@ -4,7 +4,7 @@ set -eu
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 mkdir "$scratch/.ci" "$scratch/build" "$scratch/bin"
-cp "$1" "$scratch/.ci/setup"
+cp "$1" "$(dirname "$1")/clang-command" "$scratch/.ci"
 # A test installs nothing.
 printf '#!/bin/sh\necho install ok installed 1.0\n' > "$scratch/bin/dpkg-query"
 chmod +x "$scratch/bin/dpkg-query"
