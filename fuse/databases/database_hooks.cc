@@ -194,6 +194,10 @@ bool DatabaseHooks::is_mounted_file(const std::string& file_name, const FileInfo
   return mount && mount->is_file(file_name, opened.device, opened.inode);
 }
 
+void DatabaseHooks::header_withheld(const std::string& wal_name, const WithheldHeader& header) {
+  if (Mount* const mount = mount_) mount->note_asked(wal_name, header);
+}
+
 Result<std::unique_ptr<LockClient>> DatabaseHooks::lock_client(const std::string& name) {
   Mount* mount = mount_;
   if (!mount) return Error(ErrorCode::kBusy, "the mount does not stand yet");

@@ -75,6 +75,7 @@ class DatabaseHooks final : public MountHooks, public FrontEnd {
   Status catch_up_with(const std::string& name) override;
   bool has_users() override { return copies_.has_open(); }
   bool is_mounted_file(const std::string& file_name, const FileInfo& opened) override;
+  void header_withheld(const std::string& wal_name, const WithheldHeader& header) override;
 
  private:
   Node& node_;

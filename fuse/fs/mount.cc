@@ -103,7 +103,7 @@ struct Mount::Core {
   std::string path;
   Descriptor directory;
   std::unique_ptr<LocalFiles> local;
-  Descriptor detached;  // our mount, until it is on its path
+  Descriptor detached;                  // our mount, until it is on its path
   std::unique_ptr<MountHelper> helper;  // null: this process does all by itself
   std::unique_ptr<Device> device;
   NodeTable nodes;
@@ -113,7 +113,7 @@ struct Mount::Core {
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<IoModePolicy> io_modes;
   Status passthrough;
-  std::shared_ptr<PageCache> cache;  // null with passthrough
+  std::shared_ptr<PageCache> cache;            // null with passthrough
   std::unique_ptr<Placeholders> placeholders;  // null: the mount was made with privilege
   bool covers_dead_mount = false;
   std::atomic<dev_t> mounted_as{0};  // known before the mount is on its path
@@ -336,6 +336,10 @@ MountClient& Mount::client() { return *core_->client; }
 Notifier& Mount::notifier() { return *core_->notifier; }
 bool Mount::is_file(const std::string& name, uint64_t device, uint64_t inode) {
   return device == core_->mounted_device && inode == core_->nodes.id_of(name);
+}
+
+void Mount::note_asked(const std::string& wal_name, const WithheldHeader& header) {
+  core_->nodes.name(wal_name)->commit_frames.note_asked(header);
 }
 
 pid_t Mount::writer_of(const std::string& name, pid_t likely) {

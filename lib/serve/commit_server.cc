@@ -40,10 +40,10 @@ void send_answer(const PacketCall& call, const CommitAnswer& answer) {
   call.answer(ByteView(reinterpret_cast<const uint8_t*>(&answer), sizeof answer));
 }
 
+WithheldHeader header_of(const CommitRequest& request) { return {request.offset_bytes, std::to_array(request.header)}; }
+
 CommitPoint point_of(const std::shared_ptr<PacketCall>& call, const CommitRequest& request) {
-  CommitPoint point{.frame_offset = request.offset_bytes};
-  point.withheld.offset_bytes = request.offset_bytes;
-  std::memcpy(point.withheld.bytes.data(), request.header, sizeof request.header);
+  CommitPoint point{.frame_offset = request.offset_bytes, .withheld = header_of(request)};
   point.check_writer = [call] {
     return call->is_abandoned() ? Status(Error(ErrorCode::kCancelled, "the writer has ended")) : Status();
   };
@@ -150,6 +150,7 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
     answer(call, name, {}, INT64_MAX);  // the mount sees those transactions itself
     return {};
   }
+  if (is_frame) front_end_.header_withheld(name + "-wal", header_of(request));
   if (begins) starting_.note_write();
   if (node_.forwarding().forwards()) {
     forward(call, request, name, is_index);

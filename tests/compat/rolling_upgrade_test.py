@@ -34,12 +34,15 @@ TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
 # An empty replica gets a snapshot of a database whose log is much larger than its content.
 LARGE_LOG = ("CREATE TABLE IF NOT EXISTS noise(x)", "INSERT INTO noise VALUES(randomblob(2000000))",
              "DELETE FROM noise", "VACUUM")
-# Runs each line as a statement, and answers whether it has succeeded.
+# Runs each line as a statement, and answers whether it has succeeded. An empty line opens the database anew.
 APPLICATION = """
 import sqlite3, sys
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
 for line in sys.stdin:
     try:
+        if line.isspace():
+            db.close()
+            db = sqlite3.connect(sys.argv[1], isolation_level=None, timeout=600)
         db.execute(line).fetchall()
         print("true", flush=True)
     except sqlite3.OperationalError:
@@ -472,6 +475,26 @@ class OldLibrary(BackedUpCase):
 
     def test_it_forwards_writes_if_the_replica_is_upgraded_first(self):
         self.forwards_through_the_upgrade_of(1)
+
+    def test_it_commits_once_on_an_upgraded_mount(self):
+        """It writes a commit frame's header after the page, as SQLite 3.55 does by itself."""
+        nodes = self.old_nodes(durability={"replicas": 1, "timeout": "10m"}, **{"replica-writes": "forward"})
+        primary, replica = start_all([node.use("mount") for node in nodes])
+        primary.sql("app.db", WAL, "CREATE TABLE counter AS SELECT 0 AS n",
+                    "CREATE TABLE wide AS SELECT zeroblob(1000000) AS x")
+        replica.reach(primary, "app.db")
+        applications = [OldApplication(self, node) for node in nodes]
+        for node in replica, primary:
+            self.upgrade(node)
+        until(lambda: primary.status()["peers"] and replica.is_ready())
+        count = "UPDATE counter SET n = n + 1"
+        # A page that is spilled twice leaves the commit frame's header without a checksum.
+        spill = "UPDATE wide SET x = randomblob(1000000)"
+        for application in applications:
+            for statement in "", count, count, "PRAGMA cache_size=5", "BEGIN", spill, spill, count, "COMMIT", count:
+                self.assertTrue(application.commits(statement), statement)
+        replica.reach(primary, "app.db")
+        self.assertEqual([node.sql("app.db", "SELECT n FROM counter") for node in nodes], [[(8,)]] * 2)
 
     def test_the_bucket_lease_passes_between_the_releases(self):
         old, new = nodes = self.old_nodes(backup=self.backup_section(), serve={"preload": True})

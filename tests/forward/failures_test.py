@@ -52,6 +52,22 @@ class Transactions(ForwardCase):
             self.writer(nodes[1], query="psow=0").sql("PRAGMA synchronous=FULL", *map(insert, range(2, 9)))
             self.assert_sound(nodes, list(range(1, 9)))
 
+    def test_padding_that_a_sync_cuts_anywhere_damages_no_page_on_a_mount(self):
+        nodes = self.nodes("mount", "mount", durability={"replicas": 1, "timeout": "10m"})
+        for node in nodes:
+            name = node.name + ".db"
+            nodes[0].sql(name, "PRAGMA page_size=512", WAL, CREATE, "CREATE TABLE texts(x)")
+            nodes[1].reach(nodes[0], name)
+            writer, dice = self.writer(node, name, query="psow=0"), random.Random(1)
+            texts = ["x" * dice.choice((30, 300, 2500)) for _ in range(300)]
+            writer.sql("PRAGMA synchronous=FULL", "PRAGMA wal_autocheckpoint=0",
+                       *(f"INSERT INTO texts VALUES('{text}')" for text in texts))
+            writer.call("close")
+            nodes[1].reach(nodes[0], name)
+            for each in nodes:
+                self.assertEqual(each.sql(name, "PRAGMA integrity_check"), [("ok",)])
+                self.assertTrue(each.sql(name, "SELECT x FROM texts") == [(text,) for text in texts])
+
     def test_vacuum_and_checkpoints_of_the_application_leave_the_copies_equal(self):
         nodes = self.nodes("serve", "serve")
         writer = self.writer(nodes[1])

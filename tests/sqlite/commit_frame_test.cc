@@ -86,3 +86,25 @@ TEST_CASE("a piece of a page that is as long as a header is not taken for one") 
 TEST_CASE("connections with different releases of SQLite take turns at one WAL") {
   check_commits("c1 p1! | p1 c1! | c1 p1! | p2 h2 p3 c3! | h4 p4 c5 p5!");
 }
+
+TEST_CASE("a writer that has asked the node through the preloaded library makes no second commit") {
+  const Bytes page(4096, 1);
+  const WithheldHeader header{.offset_bytes = 32, .bytes = {0, 0, 0, 2, 0, 0, 0, 7}};
+  const WithheldHeader other{.offset_bytes = 32, .bytes = {0, 0, 0, 3, 0, 0, 0, 7}};
+  CommitFrameWatch watch;
+  const auto commit = [&](uint64_t writer, const WithheldHeader* asked) {
+    CHECK(!watch.written(56, page, writer));
+    if (asked) watch.note_asked(*asked);
+    return watch.written(32, header.bytes, writer);
+  };
+  CHECK(!commit(1, &header));
+  CHECK(!commit(1, nullptr));
+  CHECK(commit(2, nullptr) == 32);
+  // These questions are of other writers, which have been refused or killed.
+  CHECK(commit(2, &other) == 32);
+  watch.note_asked(header);
+  CHECK(commit(2, nullptr) == 32);
+  watch.note_asked(header);
+  CHECK(!watch.written(32, header.bytes, 3));
+  CHECK(watch.written(56, page, 3) == 32);
+}

@@ -15,6 +15,7 @@
 namespace litefs {
 
 class Database;
+struct WithheldHeader;
 
 class FrontEnd {
  public:
@@ -42,6 +43,8 @@ class FrontEnd {
   virtual bool has_users() { return false; }
   // Whether an application that has opened this file on the mount sees that inode and device.
   virtual bool is_mounted_file(const std::string& /*file_name*/, const FileInfo& /*opened*/) { return false; }
+  // The preloaded library asks about a commit, and will write this header once that is accepted.
+  virtual void header_withheld(const std::string& /*wal_name*/, const WithheldHeader&) {}
   // Whether a mount has FUSE passthrough; an error says why not. Nothing: there is no mount. Does not wait.
   virtual std::optional<Status> passthrough() { return {}; }
   // Waits, with a deadline, until the node knows of the databases that applications have made or begun to write by now.
