@@ -21,6 +21,9 @@ namespace litefs {
 
 class WriterMark {
  public:
+  // Behind the fence's note (sqlite/wal_index.h), in the last word of the checkpoint info.
+  static constexpr size_t kOffsetBytes = 134;
+
   explicit WriterMark(volatile void* index)
       : mark_(static_cast<uint16_t*>(const_cast<void*>(index))[kOffsetBytes / sizeof(uint16_t)]) {}
 
@@ -42,8 +45,6 @@ class WriterMark {
   }
 
  private:
-  // Behind the fence's note (sqlite/wal_index.h), in the last word of the checkpoint info.
-  static constexpr size_t kOffsetBytes = 134;
   static constexpr int kBusy = 5;  // SQLITE_BUSY
 
   // A process that has both the VFS and the library sets the mark twice. Containers repeat their pids, but the kernel

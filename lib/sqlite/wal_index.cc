@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "preload/writer_mark.h"
 #include "sqlite/header.h"
 
 namespace litefs {
@@ -378,8 +379,11 @@ void WalIndexWriter::set_read_mark(int reader, uint32_t frame) {
 }
 
 void WalIndexWriter::reset() {
-  std::memset(blocks_[0]->data(), 0, kWalIndexBlockBytes);
-  write_copy(0, 0, kWalIndexBlockBytes);
+  for (const auto& [from, to] : {std::pair<size_t, size_t>(0, WriterMark::kOffsetBytes),
+                                 std::pair<size_t, size_t>(kEntriesOffset, kWalIndexBlockBytes)}) {
+    std::memset(blocks_[0]->data() + from, 0, to - from);
+    write_copy(0, from, to - from);
+  }
 }
 
 Status WalIndexWriter::append(uint32_t frame, Pgno pgno) {

@@ -120,7 +120,7 @@ class WalIndexWriter {
   void set_backfill_attempted(uint32_t frame);
   void set_read_mark(int reader, uint32_t frame);
   // Zeroes block 0: headers, checkpoint info, its entries. Those of later blocks go when they are
-  // first appended to.
+  // first appended to. A dead writer's mark stays, as its commit may not be settled (preload/writer_mark.h).
   void reset();
 
   // Maps the blocks of frames 1 to `frame`, growing the file. What follows CHECKs that they are

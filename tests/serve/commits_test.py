@@ -91,6 +91,16 @@ class Commits(ServeCase):
         replica.until_rows([1, 2, 3])
         self.assert_same([primary, replica])
 
+    def test_the_successor_of_a_killed_last_connection_waits_for_its_commit(self):
+        primary, replica = self.waiting_pair()
+        self.begin_waiting(primary, replica, insert(2)).kill()
+        until(lambda: (primary.mount / "app.db-wal").stat().st_size == 0)  # the node has rebuilt the wal-index
+        successor = Writer(self, primary)
+        self.assertEqual(successor.run("PRAGMA busy_timeout=1", insert(-1)), "SQLITE_BUSY")
+        replica.process.send_signal(signal.SIGCONT)
+        self.assertEqual(successor.run("PRAGMA busy_timeout=3600000", insert(3)), [])
+        replica.until_rows([1, 2, 3])
+
     def test_a_writer_that_stalls_after_its_commit_is_accepted_is_waited_for(self):
         primary, replica = self.waiting_pair()
         writer = self.begin_waiting(primary, replica, insert(2))
