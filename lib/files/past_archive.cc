@@ -1,9 +1,5 @@
 #include "files/past_archive.h"
 
-#include <sqlite3.h>
-
-#include <algorithm>
-
 #include "base/file_choice.h"
 #include "operations/backup/backup_session.h"
 
@@ -15,79 +11,20 @@ constexpr int64_t kRoundMaxMs = 600'000;
 
 }  // namespace
 
-// A VFS with one immutable file. Anything else, such as a sorter's file, is the default one's.
-struct PastArchive::Vfs {
-  struct OpenFile {
-    sqlite3_file base;
-    Vfs* vfs;
-  };
+PastArchive::PastArchive(const std::shared_ptr<PastDatabase>& state)
+    : vfs_(state->info().size_bytes(),
+           [state](uint64_t offset_bytes, MutableByteView out) { return state->read(offset_bytes, out); }) {}
 
-  sqlite3_vfs table{};
-  std::string name;
-  std::shared_ptr<PastDatabase> state;
-  std::optional<Error> failure;
-
-  static Vfs& of(sqlite3_file* file) { return *reinterpret_cast<OpenFile*>(file)->vfs; }
-
-  static int read(sqlite3_file* file, void* out, int size, sqlite3_int64 offset) {
-    const MutableByteView bytes(static_cast<uint8_t*>(out), static_cast<size_t>(size));
-    const Result<size_t> count = of(file).state->read(static_cast<uint64_t>(offset), bytes);
-    if (!count.ok()) of(file).failure = count.error();
-    if (!count.ok()) return SQLITE_IOERR_READ;
-    std::ranges::fill(bytes.subspan(count.value()), 0);
-    return count.value() == bytes.size() ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
-  }
-
-  static sqlite3_io_methods methods() {
-    sqlite3_io_methods made{};
-    made.iVersion = 1;
-    made.xClose = [](sqlite3_file*) { return SQLITE_OK; };
-    made.xRead = read;
-    made.xFileSize = [](sqlite3_file* file, sqlite3_int64* size) {
-      *size = static_cast<sqlite3_int64>(of(file).state->info().size_bytes());
-      return SQLITE_OK;
-    };
-    made.xLock = made.xUnlock = [](sqlite3_file*, int) { return SQLITE_OK; };
-    made.xFileControl = [](sqlite3_file*, int, void*) { return SQLITE_NOTFOUND; };
-    made.xDeviceCharacteristics = [](sqlite3_file*) { return SQLITE_IOCAP_IMMUTABLE; };
-    return made;
-  }
-
-  static int open(sqlite3_vfs* table, const char* path, sqlite3_file* file, int flags, int* out_flags) {
-    static const sqlite3_io_methods kMethods = methods();
-    sqlite3_vfs* const usual = sqlite3_vfs_find("unix");
-    if ((flags & SQLITE_OPEN_MAIN_DB) == 0) return usual->xOpen(usual, path, file, flags, out_flags);
-    *reinterpret_cast<OpenFile*>(file) = {{&kMethods}, static_cast<Vfs*>(table->pAppData)};
-    if (out_flags) *out_flags = SQLITE_OPEN_READONLY;
-    return SQLITE_OK;
-  }
-};
-
-PastArchive::PastArchive() : vfs_(std::make_unique<Vfs>()) {}
-
-PastArchive::~PastArchive() {
-  archive_.reset();
-  sqlite3_vfs_unregister(&vfs_->table);
-}
-
-Result<std::unique_ptr<PastArchive>> PastArchive::open(std::shared_ptr<PastDatabase> state) {
-  std::unique_ptr<PastArchive> past(new PastArchive);
-  Vfs& vfs = *past->vfs_;
-  vfs.state = std::move(state);
-  vfs.name = "litefs-past-" + hex16(reinterpret_cast<uintptr_t>(&vfs));
-  vfs.table = *sqlite3_vfs_find("unix");
-  vfs.table.zName = vfs.name.c_str();
-  vfs.table.pAppData = &vfs;
-  vfs.table.xOpen = Vfs::open;
-  sqlite3_vfs_register(&vfs.table, 0);
+Result<std::unique_ptr<PastArchive>> PastArchive::open(const std::shared_ptr<PastDatabase>& state) {
+  std::unique_ptr<PastArchive> past(new PastArchive(state));
   Result<std::unique_ptr<Archive>> opened =
-      Archive::open_for_reading(std::string("/") + kArchiveName, vfs.name.c_str());
+      Archive::open_for_reading(std::string("/") + kArchiveName, past->vfs_.name());
   if (!opened.ok()) return past->explained(opened.error());
   past->archive_ = std::move(opened).value();
   return past;
 }
 
-Error PastArchive::explained(const Error& error) const { return vfs_->failure.value_or(error); }
+Error PastArchive::explained(const Error& error) const { return vfs_.reads().ok() ? error : vfs_.reads().error(); }
 
 namespace {
 

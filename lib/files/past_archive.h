@@ -7,25 +7,22 @@
 
 #include "backup/read/backup_reader.h"
 #include "files/archive.h"
+#include "sql/immutable_vfs.h"
 
 namespace litefs {
 
 class PastArchive {
  public:
-  static Result<std::unique_ptr<PastArchive>> open(std::shared_ptr<PastDatabase> state);
-  ~PastArchive();
-  PastArchive(const PastArchive&) = delete;
-  PastArchive& operator=(const PastArchive&) = delete;
+  static Result<std::unique_ptr<PastArchive>> open(const std::shared_ptr<PastDatabase>& state);
 
   Archive& archive() { return *archive_; }
   // SQLite says only that a read has failed. This puts the store's error in its place.
   Error explained(const Error& error) const;
 
  private:
-  struct Vfs;
-  PastArchive();
+  explicit PastArchive(const std::shared_ptr<PastDatabase>& state);
 
-  std::unique_ptr<Vfs> vfs_;
+  ImmutableVfs vfs_;
   std::unique_ptr<Archive> archive_;
 };
 
