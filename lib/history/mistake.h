@@ -76,6 +76,7 @@ struct Mistake {
     std::vector<SchemaObject> dependents{};  // the indexes and triggers that went with that
     uint64_t wrong_rows = 0;
     ChangedKeys keys{};
+    std::string miscomputed{};  // why only the application's SQLite may write it (computed_values.h). Empty: any may
 
     bool are_same(const Row& one, const Row& other) const;
     // As TABLE:KEY.

@@ -54,7 +54,8 @@ MistakeReader::MistakeReader(PastRange range, const std::vector<TxRange>& mistak
 
 Status MistakeReader::read_on(const RestoreProgress& progress) {
   range_.progress = progress;
-  if (!walk_) {
+  const bool is_first = !walk_;
+  if (is_first) {
     mistake_.versions = TRY(RowPairs::create());
     walk_ = TRY(resumable_walk(range_, decoder_, visitor_));
   }
@@ -62,7 +63,8 @@ Status MistakeReader::read_on(const RestoreProgress& progress) {
   for (const std::string& other : walked.companions)
     range_.warn("the same transaction has changed " + other + ", which needs an undo of its own");
   last_ = walked.last;
-  return {};
+  // Only once, as applications may wait for a later call.
+  return is_first ? check_indexes(walked.last_state) : Status();
 }
 
 Status MistakeReader::take(const Position& at, const PageChange& change) {
@@ -212,6 +214,7 @@ Status MistakeReader::take_row(const RowChange& change) {
   if (&change.table != layout_) TRY(begin_rows(change.table));
   if (rtree_) return rtrees_.add(*rtree_, change);
   if (!table_ && is_mistake_) return range_.progress(0, 0);
+  if (table_) TRY(check_stored_columns(change));
   const TableLayout& layout = table_ ? table_->layout : change.table;
   Row versions[2];
   std::string keys[2];
@@ -238,6 +241,22 @@ Status MistakeReader::take_row(const RowChange& change) {
     if (change.after) TRY(later_.add(table_, layout, keys[1], {}, versions[1]));
   }
   return range_.progress(0, 0);
+}
+
+// The undo writes values that rows had before a mistake, or have got from later transactions.
+Status MistakeReader::check_stored_columns(const RowChange& change) {
+  const Row* const row = is_mistake_ ? change.before : change.after;
+  if (!row || !table_->miscomputed.empty() || (!is_mistake_ && !stored_.contains(table_->name))) return {};
+  table_->miscomputed = TRY(stored_[table_->name].compare(change.table, *row));
+  return {};
+}
+
+Status MistakeReader::check_indexes(const Pages& state) {
+  for (auto& [name, table] : mistake_.tables) {
+    if (table.owner == name && table.kind == TableKind::kStored && table.miscomputed.empty())
+      table.miscomputed = TRY(compare_computed_indexes(state, name, range_.progress));
+  }
+  return {};
 }
 
 // An id of AUTOINCREMENT is never given out twice, so only a sequence that the mistake has lowered is set back.
@@ -278,6 +297,7 @@ Status MistakeReader::end_mistake(const PageChange& change) {
     range_.warn("that has also changed PRAGMA user_version, which the undo does not set back to " +
                 std::to_string(version));
   TRY(check_mistaken_schema());
+  TRY(check_indexes(change.before));
   for (const Upkeep& one : mistake_.upkeep) {
     if (one.kind != Upkeep::Kind::kFormula && changed_.contains(one.source) && changed_.contains(one.target) &&
         is_chosen(one.source) != is_chosen(one.target))

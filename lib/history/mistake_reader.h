@@ -4,11 +4,13 @@
 // Its memory grows with the deletions in tables that foreign keys refer to. Thread rule: one thread at a time.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "history/computed_values.h"
 #include "history/later_reads.h"
 #include "history/later_writes.h"
 #include "history/past_walk.h"
@@ -41,6 +43,8 @@ class MistakeReader {
   Status take_table(const TableChange& change);
   Status begin_rows(const TableLayout& layout);
   Status take_row(const RowChange& change);
+  Status check_stored_columns(const RowChange& change);
+  Status check_indexes(const Pages& state);
   void note_sequence(const RowChange& change);
   void note_parent(const RowChange& change);
   Status end_mistake(const PageChange& change);
@@ -57,7 +61,8 @@ class MistakeReader {
   PastVisitor visitor_;
   ResumableWalk walk_;
   Position last_;
-  std::set<std::string> changed_;  // the tables that mistakes have changed, chosen or not
+  std::set<std::string> changed_;                    // the tables that mistakes have changed, chosen or not
+  std::map<std::string, StoredColumnCheck> stored_;  // for the tables of which old rows may be written
 
   // Of the transaction at hand:
   TxId txid_;

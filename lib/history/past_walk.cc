@@ -62,6 +62,7 @@ class PastWalk {
     TRY(begin());
     if (!visitor_.takes_each) TRY(give());
     walked_.last = at_.position;
+    walked_.last_state = shadow_.change().after;
     if (unseen_tables_.empty()) return walked_;
     return Error(ErrorCode::kInvalid, range_.name + " has no table " + unseen_tables_.front() + " in that range");
   }

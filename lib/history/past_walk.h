@@ -47,6 +47,7 @@ struct WalkedRange {
   bool is_lost = false;                // a failover has undone its last transaction
   std::set<std::string> companions{};  // other databases that its transactions have changed too
   Position last{};
+  Pages last_state{};  // only of a resumable walk, until its next step
 };
 
 struct PastVisitor {

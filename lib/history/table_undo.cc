@@ -116,10 +116,14 @@ class TableUndo {
     return ++rows_ % kRowsBetweenPauses == 0 ? request_.settings.pause(std::chrono::milliseconds(0)) : Status();
   }
 
+  Status write(const std::string& sql) {
+    return table_.miscomputed.empty() ? writer_.change_row(sql, is_virtual_) : writer_.keep_untried_row(sql);
+  }
+
   // Answers the constraint that is in the way; empty: it is done.
   Result<std::string> change(const std::string& sql) {
     TRY(heed_signals());
-    const Status done = writer_.change_row(sql, is_virtual_);
+    const Status done = write(sql);
     if (done.ok()) return std::string();
     if (done.error().code() != ErrorCode::kExists) return done.error();
     return "its old values do not fit any more: " + done.error().message();
@@ -139,7 +143,7 @@ class TableUndo {
       if (is_virtual_) return block(key, wanted, live, why);
     }
     TRY(heed_signals());
-    TRY(writer_.change_row("DELETE FROM " + name_ + TRY(condition(layout_, live, {})), is_virtual_));
+    TRY(write("DELETE FROM " + name_ + TRY(condition(layout_, live, {}))));
     return wanted.empty() ? Status() : pending_.add(0, key, &wanted, &live);
   }
 

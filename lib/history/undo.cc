@@ -158,6 +158,7 @@ class UndoTransaction {
     if (table.wrong_rows == 0 && !table.is_reshaped && table.dependents.empty()) return {};
     const SchemaObject* const live = schema_.find("table", table.name);
     if (!live && !table.is_reshaped) return refuse_table(table.name, "it was dropped or renamed since");
+    if (!table.miscomputed.empty() && !writer_.keeps_script()) return sql_error(table.miscomputed);
     if (table.is_reshaped) TRY(note_sequence(table));
     std::vector<SchemaObject> others;
     for (const auto& [rowid, object] : schema_.objects) {

@@ -44,6 +44,12 @@ Status UndoWriter::change_row(const std::string& sql, bool is_virtual) {
   return keep(sql, is_virtual ? kOneChange : "");
 }
 
+Status UndoWriter::keep_untried_row(const std::string& sql) {
+  CHECK(keeps_script_);
+  has_tried_all_ = false;
+  return keep(sql, "");
+}
+
 Status UndoWriter::run(const std::string& sql, const std::string& proof) {
   TRY(execute(sql));
   return keep(sql, proof);

@@ -27,6 +27,8 @@ class UndoWriter {
   std::string value(const Value& one);
   // Of a statement that changes exactly one row. kExists: a constraint is in the way.
   Status change_row(const std::string& sql, bool is_virtual = false);
+  // The same for a script, if this SQLite would write the row differently from the application's.
+  Status keep_untried_row(const std::string& sql);
   // Of any other. `proof` is the script's condition that it has worked.
   Status run(const std::string& sql, const std::string& proof);
   // These two only add to the script.

@@ -49,7 +49,7 @@ class SchemaCase(PastCase):
         return subprocess.run(words, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
 
     def commit(self, script):
-        self.application(script)
+        self.application(script, "SELECT 1")
         self.primary.output("backup", "sync")
         return self.txid()
 
@@ -175,6 +175,63 @@ class Rows(SchemaCase):
             self.assertRegex(self.ask("undo", mistake, "-apply", "-table", table, code=1), f"{why}.*-sql prints")
             self.assertIn("DELETE", self.ask("undo", mistake, "-sql", "-table", table))
         self.assertEqual(self.txid(), last)
+
+
+class ComputedValues(SchemaCase):
+    """The application's lower() gives capitals. So it differs from ours, as functions do between releases."""
+
+    INDEXED = TABLE + "CREATE INDEX i ON t(lower(x));"
+    STORED = """CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, x, y AS (lower(x)) STORED, z);
+        INSERT INTO t(x) VALUES('aa'), ('b');"""
+
+    def assert_only_the_script_undoes(self, mistake, why, query="SELECT x FROM t ORDER BY id", rows=("aa", "b")):
+        last = self.txid()
+        for flags in (), ("-apply",):
+            self.assertRegex(self.ask("undo", mistake, *flags, code=1), f"{why}.*-sql prints")
+        self.assertEqual(self.txid(), last)
+        self.application("COMMIT;" + self.ask("undo", mistake, "-sql") + "BEGIN")
+        self.assertEqual(self.application("", query), list(rows))
+        self.assertEqual(self.application("", "PRAGMA integrity_check"), ["ok"])
+
+    def test_an_index_on_an_expression(self):
+        self.commit(self.INDEXED)
+        for mistake in "DELETE FROM t", "UPDATE t SET x = x || 'c'", "INSERT INTO t(x) VALUES('c')", "DROP TABLE t":
+            self.assert_only_the_script_undoes(self.commit(mistake), "its index i diff")
+
+    def test_a_partial_index(self):
+        self.commit(TABLE + "CREATE INDEX i ON t(x) WHERE lower(x) <> x")
+        self.assert_only_the_script_undoes(self.commit("DELETE FROM t"), "its index i diff")
+
+    def test_a_unique_virtual_column(self):
+        self.commit(self.STORED.replace("STORED", "UNIQUE"))
+        self.assert_only_the_script_undoes(self.commit("DELETE FROM t"), "its index sqlite_autoindex_t_1 diff")
+
+    def test_an_index_in_which_only_a_later_row_differs(self):
+        self.commit("CREATE TABLE t(id INTEGER PRIMARY KEY, x, z); CREATE INDEX i ON t(lower(x)); "
+                    "INSERT INTO t(x) VALUES('1')")
+        mistake = self.commit("ALTER TABLE t DROP COLUMN z")
+        self.commit("INSERT INTO t(x) VALUES('b')")
+        self.assert_only_the_script_undoes(mistake, "its index i diff", rows=("1", "b"))
+
+    def test_an_index_beside_one_that_cannot_be_checked(self):
+        self.commit(self.INDEXED + "CREATE INDEX j ON t(own(id))")
+        self.assert_only_the_script_undoes(self.commit("UPDATE t SET x = 'c'"), "cannot be checked: .*function: own")
+
+    def test_a_stored_column(self):
+        self.commit(self.STORED)
+        for mistake in "DELETE FROM t", "UPDATE t SET z = 1", "ALTER TABLE t DROP COLUMN z":
+            self.assert_only_the_script_undoes(self.commit(mistake), "column y diff", "SELECT y FROM t", ("AA", "B"))
+
+    def test_values_on_which_both_agree_are_undone(self):
+        self.commit("""CREATE TABLE t(id INTEGER PRIMARY KEY, x UNIQUE, n, y REAL AS (length(x) * n) STORED,
+                                  negative_zero REAL AS (0.0 * -1) STORED);
+                    CREATE INDEX i ON t(upper(x)) WHERE n > 0; INSERT INTO t(x, n) VALUES('aa', 1), ('b', 2);
+                    CREATE TABLE other(x); CREATE INDEX j ON other(lower(x)); INSERT INTO other VALUES('a')""")
+        mistake = self.commit("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 2")
+        self.commit("UPDATE t SET x = 'aaa'; INSERT INTO other VALUES('b')")
+        self.ask("undo", mistake, "-apply")
+        self.assertEqual(self.application("", "SELECT y FROM t ORDER BY id"), ["3.0", "2.0"])
+        self.assertEqual(self.application("", "PRAGMA integrity_check"), ["ok"])
 
 
 main()
