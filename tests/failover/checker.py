@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 Violation = namedtuple("Violation", "kind time text")
 Read = namedtuple("Read", "node token start end on_primary is_confirmed", defaults=[False])
+Repair = namedtuple("Repair", "node start end")
 
 
 @dataclass
@@ -29,7 +30,7 @@ class Write:
     is_grouped: bool = False  # its COMMIT waits after the write lock is released: `at: group`, the VFS and WAL mode
 
 
-def check_quorum(writes, reads, final):
+def check_quorum(writes, reads, final, repairs=()):
     """Yields the violations of what `quorum` promises. `final` has the tokens that all nodes have at the end."""
     places = {token: place for place, token in enumerate(["", *final])}
     yield from check_origins(writes, reads, final)
@@ -44,8 +45,19 @@ def check_quorum(writes, reads, final):
     placed_writes = [((places[write.token], 0), write) for write in writes if write.token in places]
     placed_reads = [((places[read.token], 1), read) for read in reads if read.token in places]
     yield from check_order("not linearizable", placed_writes + [pair for pair in placed_reads if pair[1].on_primary])
+    lagging = [repair for repair in repairs if epoch_at(writes, repair.start) != epoch_at(writes, repair.end)]
+    steady = [pair for pair in placed_reads if not any(is_during(repair, pair[1]) for repair in lagging)]
     for node in sorted({read.node for read in reads}):
-        yield from check_order("went back", [pair for pair in placed_reads if pair[1].node == node])
+        yield from check_order("went back", [pair for pair in steady if pair[1].node == node])
+
+
+def epoch_at(writes, time):
+    return max((write.epoch for write in writes if write.epoch and write.start <= time), default=None)
+
+
+def is_during(repair, read):
+    """In a failover, a damaged replica may be repaired from a node that is behind it (docs/known-issues.md)."""
+    return read.node.split()[0] == repair.node and repair.start <= read.start <= repair.end
 
 
 def without_doubtful(writes, reads):

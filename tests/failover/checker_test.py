@@ -140,6 +140,13 @@ class CheckerTest(unittest.TestCase):
         self.read("third", "a", 10)
         self.expect("went back")
 
+    def test_a_replica_may_go_back_only_while_it_is_repaired_in_a_failover(self):
+        self.read("third", "b", 9)
+        self.read("third", "a", 10)
+        self.expect(repairs=[checker.Repair("third", 4, 11)])
+        for repair in ("third", 6, 11), ("third", 4, 8), ("old", 4, 11):
+            self.expect("went back", repairs=[checker.Repair(*repair)])
+
     def test_two_writers_in_an_epoch_are_found(self):
         self.assertFalse(list(checker.check_one_writer(self.writes)))
         self.b.epoch = 1

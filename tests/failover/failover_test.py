@@ -61,6 +61,7 @@ class Trial:
         self.faults = faults.Faults(self.cluster, self.network, self.server is not None, self.dice)
         self.operator = operator_faults.OperatorFaults(self.cluster, spare, self.network, not self.server, self.dice)
         self.rounds = []
+        self.repairs = []
         self.pauses = []  # (seconds from the end of a round's faults until writes resumed, round)
         self.deck = []
 
@@ -125,7 +126,7 @@ class Trial:
 
     def play_round(self):
         self.begin_round()
-        plan, lasting = self.plan(), []
+        plan, lasting, began = self.plan(), [], time.monotonic()
         expiry_s = leases.EXPIRY_S[self.options.lease]
         with contextlib.ExitStack() as afterwards:
             prepared = [afterwards.enter_context(self.prepare(kind, node)) for kind, node in plan]
@@ -146,6 +147,7 @@ class Trial:
             since = self.wait_for_writes()
             self.pauses.append((time.monotonic() - since, len(self.rounds) - 1))
             self.note(f"writes have resumed after {self.pauses[-1][0]:.2f} s")
+        self.repairs += [checker.Repair(node.name, began, time.monotonic()) for kind, node in plan if kind == "damage"]
         self.settle(since)
 
     def wait_for_writes(self):
@@ -187,7 +189,7 @@ class Trial:
               f"lost; {len(reads)} reads, {sum(read.on_primary for read in reads)} on the primary, "
               f"{sum(read.is_confirmed for read in reads)} confirmed")
         if self.options.durability == "quorum":
-            yield from checker.check_quorum(writes, reads, final)
+            yield from checker.check_quorum(writes, reads, final, self.repairs)
             return
         yield from checker.check_async(writes, reads, final, self.kept_tokens(database))
         # Of five nodes, a majority may lack both the primary and the one replica that has a write.
