@@ -9,6 +9,7 @@ import http.client
 import itertools
 import json
 import re
+import socket
 import ssl
 import subprocess
 import sys
@@ -34,6 +35,16 @@ exec {ntfy} serve --listen-http 127.0.0.1:3000 --behind-proxy --base-url https:/
 """
 
 
+class Connection(http.client.HTTPSConnection):
+    """Has TCP keepalive, as a browser's. Otherwise it would wait for ever for a dead machine's response."""
+
+    def connect(self):
+        super().connect()
+        self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for option, value in (socket.TCP_KEEPIDLE, 1), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 100):
+            self.sock.setsockopt(socket.IPPROTO_TCP, option, value)
+
+
 class Visitors:
     """Publish and read without pause, over kept connections."""
 
@@ -43,7 +54,7 @@ class Visitors:
         self.threads = [threading.Thread(target=self.visit, daemon=True) for _ in range(3)]
 
     def connect(self, timeout_s=LIMIT_S):
-        return http.client.HTTPSConnection(ADDRESS, context=self.trust, timeout=timeout_s)
+        return Connection(ADDRESS, context=self.trust, timeout=timeout_s)
 
     @staticmethod
     def ask(connection, method, path, body=None, **headers):
