@@ -103,7 +103,7 @@ struct Mount::Core {
   std::string path;
   Descriptor directory;
   std::unique_ptr<LocalFiles> local;
-  Descriptor detached;                  // our mount, until it is on its path
+  Descriptor detached;  // our mount, until it is on its path
   std::unique_ptr<MountHelper> helper;  // null: this process does all by itself
   std::unique_ptr<Device> device;
   NodeTable nodes;
@@ -113,7 +113,7 @@ struct Mount::Core {
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<IoModePolicy> io_modes;
   Status passthrough;
-  std::shared_ptr<PageCache> cache;            // null with passthrough
+  std::shared_ptr<PageCache> cache;  // null with passthrough
   std::unique_ptr<Placeholders> placeholders;  // null: the mount was made with privilege
   bool covers_dead_mount = false;
   std::atomic<dev_t> mounted_as{0};  // known before the mount is on its path

@@ -60,7 +60,7 @@ struct MountOptions {
   // Called once, on a serving thread, when somebody else has unmounted or aborted the mount. stop()
   // is still due.
   std::function<void()> ended;
-  NodeMetrics* metrics = nullptr;      // null: requests are not timed
+  NodeMetrics* metrics = nullptr;  // null: requests are not timed
   std::shared_ptr<PastStates> past{};  // what the folder `.at` shows; null: there is no such folder
 };
 
