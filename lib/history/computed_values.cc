@@ -1,9 +1,12 @@
 #include "history/computed_values.h"
 
 #include <algorithm>
+#include <functional>
 #include <vector>
 
 #include "base/error_cause.h"
+#include "base/text.h"
+#include "history/upkeep.h"
 #include "rows/row_text.h"
 #include "sql/immutable_vfs.h"
 
@@ -42,12 +45,12 @@ Result<size_t> read_from_pages(const Pages& state, uint64_t offset_bytes, Mutabl
 }
 
 Result<std::vector<std::string>> computed_indexes(SqliteConnection& db, const std::string& table) {
-  // Of PRAGMA index_xinfo and table_xinfo.
-  constexpr int64_t kExpression = -2, kVirtual = 2;
+  // Of PRAGMA index_xinfo.
+  constexpr int64_t kExpression = -2;
   const std::vector<Row> columns = TRY(query(db, "PRAGMA table_xinfo=" + sql_name(table)));
   const auto is_computed = [&](const Row& part) {
     const int64_t id = part[1].number;
-    return id == kExpression || (id >= 0 && id < std::ssize(columns) && columns[id][6].number == kVirtual);
+    return id == kExpression || (id >= 0 && id < std::ssize(columns) && columns[id][6].number == kVirtualColumn);
   };
   std::vector<std::string> names;
   for (const Row& index : TRY(query(db, "PRAGMA index_list=" + sql_name(table)))) {
@@ -58,7 +61,45 @@ Result<std::vector<std::string>> computed_indexes(SqliteConnection& db, const st
   return names;
 }
 
-Result<std::string> check_indexes_in(const ImmutableVfs& vfs, const std::string& table) {
+// What follows WHERE in CREATE INDEX. Empty: the index is not partial.
+std::string condition_of_index(const std::string& sql) {
+  constexpr std::string_view kWhere = "where";
+  const std::string text = lower_case(sql);
+  for (size_t at = text.find(kWhere); at != std::string::npos; at = text.find(kWhere, at + 1)) {
+    // That word may also be in a name, a text or a comment.
+    const SqlWords words = sql_words(text.substr(0, at + kWhere.size()));
+    if (words.size() > 1 && words.back() == kWhere && words[words.size() - 2] == ")")
+      return sql.substr(at + kWhere.size());
+  }
+  return {};
+}
+
+Result<int64_t> count_entries(const Pages& state, Pgno root) {
+  const TreeReader reader = TRY(TreeReader::open(state));
+  int64_t count = 0;
+  std::vector<Pgno> unread = {root};
+  for (Pgno read = 0; !unread.empty(); ++read) {
+    if (read == state.size_pages) return malformed_page(root, "is the root of a tree with a cycle");
+    const auto page = TRY(reader.page(unread.back(), /*has_rowid=*/false));
+    unread.pop_back();
+    unread.append_range(page->children);
+    count += std::ssize(page->cells);
+  }
+  return count;
+}
+
+// A recent integrity_check finds only the rows that a partial index lacks, and not those that it has in excess.
+Result<bool> has_excess_entries(SqliteConnection& db, const Pages& state, const std::string& name) {
+  const std::string definition = "SELECT * FROM sqlite_schema WHERE type = 'index' AND name = ?";
+  const SchemaObject index = SchemaObject::of(TRY(query(db, definition, {Value::text(name)})).at(0));
+  const std::string condition = condition_of_index(index.sql);
+  if (condition.empty()) return false;
+  // With WHERE, SQLite would answer from that index. The condition may end in a comment.
+  const std::string count = "SELECT count(CASE WHEN " + condition + "\nTHEN 1 END) FROM " + sql_name(index.table);
+  return TRY(count_entries(state, index.root)) > TRY(query(db, count)).at(0)[0].number;
+}
+
+Result<std::string> check_indexes_in(const ImmutableVfs& vfs, const Pages& state, const std::string& table) {
   const auto db = TRY(SqliteConnection::open(kStatePath, SqliteConnection::Mode::kReadOnly, vfs.name()));
   TRY(db->load_schema());
   const std::vector<std::string> names = TRY(computed_indexes(*db, table));
@@ -70,6 +111,9 @@ Result<std::string> check_indexes_in(const ImmutableVfs& vfs, const std::string&
       if ((complaint + " ").contains("index " + name + " ")) return computes_differently("its index " + name);
     }
   }
+  for (const std::string& name : names) {
+    if (TRY(has_excess_entries(*db, state, name))) return computes_differently("its index " + name);
+  }
   return std::string();
 }
 
@@ -78,12 +122,13 @@ Result<std::string> check_indexes_in(const ImmutableVfs& vfs, const std::string&
 Result<std::string> compare_computed_indexes(const Pages& state, const std::string& table,
                                              const RestoreProgress& progress) {
   if (state.size_pages == 0) return std::string();
-  const auto read = [&](uint64_t offset_bytes, MutableByteView out) -> Result<size_t> {
+  Pages watched = state;
+  watched.read = [&](Pgno pgno, MutableByteView page) -> Status {
     TRY(progress(0, 0));
-    return read_from_pages(state, offset_bytes, out);
+    return state.read(pgno, page);
   };
-  const ImmutableVfs vfs(uint64_t{state.size_pages} * state.page_size, read);
-  Result<std::string> found = check_indexes_in(vfs, table);
+  const ImmutableVfs vfs(uint64_t{state.size_pages} * state.page_size, std::bind_front(read_from_pages, watched));
+  Result<std::string> found = check_indexes_in(vfs, watched, table);
   TRY(vfs.reads());
   if (!found.ok() && found.error().cause() == ErrorCause::kSqlError)
     return cannot_check("its indexes", found.error(), kStatePath);

@@ -64,7 +64,9 @@ Status MistakeReader::read_on(const RestoreProgress& progress) {
     range_.warn("the same transaction has changed " + other + ", which needs an undo of its own");
   last_ = walked.last;
   // Only once, as applications may wait for a later call.
-  return is_first ? check_indexes(walked.last_state) : Status();
+  if (!is_first) return {};
+  for (const auto& [name, table] : mistake_.tables) TRY(check_indexes(walked.last_state, name));
+  return {};
 }
 
 Status MistakeReader::take(const Position& at, const PageChange& change) {
@@ -251,11 +253,10 @@ Status MistakeReader::check_stored_columns(const RowChange& change) {
   return {};
 }
 
-Status MistakeReader::check_indexes(const Pages& state) {
-  for (auto& [name, table] : mistake_.tables) {
-    if (table.owner == name && table.kind == TableKind::kStored && table.miscomputed.empty())
-      table.miscomputed = TRY(compare_computed_indexes(state, name, range_.progress));
-  }
+Status MistakeReader::check_indexes(const Pages& state, const std::string& name) {
+  Mistake::Table* const table = find(name);
+  if (table && table->owner == name && table->kind == TableKind::kStored && table->miscomputed.empty())
+    table->miscomputed = TRY(compare_computed_indexes(state, name, range_.progress));
   return {};
 }
 
@@ -297,7 +298,7 @@ Status MistakeReader::end_mistake(const PageChange& change) {
     range_.warn("that has also changed PRAGMA user_version, which the undo does not set back to " +
                 std::to_string(version));
   TRY(check_mistaken_schema());
-  TRY(check_indexes(change.before));
+  for (const std::string& name : written_) TRY(check_indexes(change.before, name));
   for (const Upkeep& one : mistake_.upkeep) {
     if (one.kind != Upkeep::Kind::kFormula && changed_.contains(one.source) && changed_.contains(one.target) &&
         is_chosen(one.source) != is_chosen(one.target))

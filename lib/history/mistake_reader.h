@@ -44,7 +44,7 @@ class MistakeReader {
   Status begin_rows(const TableLayout& layout);
   Status take_row(const RowChange& change);
   Status check_stored_columns(const RowChange& change);
-  Status check_indexes(const Pages& state);
+  Status check_indexes(const Pages& state, const std::string& name);
   void note_sequence(const RowChange& change);
   void note_parent(const RowChange& change);
   Status end_mistake(const PageChange& change);

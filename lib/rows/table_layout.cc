@@ -10,9 +10,6 @@
 namespace litefs::rows {
 namespace {
 
-// Of the column `hidden` of PRAGMA table_xinfo.
-constexpr int64_t kVirtualColumn = 2;
-
 // A database in memory with this table, which has one record of one value. `index` has an index's name and SQL.
 Result<std::unique_ptr<SqliteConnection>> database_with(const std::string& name, const std::string& sql,
                                                         const Row& index = {}) {

@@ -14,6 +14,9 @@
 
 namespace litefs::rows {
 
+// Of the column `hidden` of PRAGMA table_xinfo.
+constexpr int64_t kVirtualColumn = 2;
+
 struct Column {
   enum class Affinity { kInteger, kText, kBlob, kReal, kNumeric };
 

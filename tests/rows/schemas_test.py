@@ -199,8 +199,22 @@ class ComputedValues(SchemaCase):
             self.assert_only_the_script_undoes(self.commit(mistake), "its index i diff")
 
     def test_a_partial_index(self):
-        self.commit(TABLE + "CREATE INDEX i ON t(x) WHERE lower(x) <> x")
-        self.assert_only_the_script_undoes(self.commit("DELETE FROM t"), "its index i diff")
+        self.commit(TABLE)
+        for sign in "<>", "=":  # the application's index has more rows than ours would, and fewer
+            self.commit(f"DROP INDEX IF EXISTS i; CREATE INDEX i ON t(x) WHERE lower(x) {sign} x")
+            self.assert_only_the_script_undoes(self.commit("DELETE FROM t"), "its index i diff")
+
+    def test_a_partial_index_of_many_pages_is_compared_whatever_its_spelling(self):
+        self.commit("""CREATE TABLE t(id PRIMARY KEY, x, "where") WITHOUT ROWID;
+                    INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 3000)
+                      SELECT i, i || '', i % 3 FROM n;
+                    CREATE INDEX i ON t("where", x || ') where 0') /* ) where 0 */WHERE"where" AND lower(t.x) = x
+                    -- a comment
+                    """)
+        self.ask("undo", self.commit("DELETE FROM t"), "-apply")
+        self.commit("CREATE INDEX j ON t(x) WHERE lower(x) <> x; INSERT INTO t VALUES(0, 'a', 0)")
+        mistake = self.commit("DELETE FROM t WHERE id = 0")
+        self.assert_only_the_script_undoes(mistake, "its index j diff", "SELECT count(*) FROM t", ["3001"])
 
     def test_a_unique_virtual_column(self):
         self.commit(self.STORED.replace("STORED", "UNIQUE"))
