@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/time_text.h"
 #include "base/types.h"
+#include "env/birth_time.h"
 #include "env/file.h"
 #include "files/comparison.h"
 #include "sqlite/file_name.h"
@@ -261,7 +262,8 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
   const bool is_refetched = note_.former_writer() != 0;
   // The backup lacks this node's last rounds, so what they have stored is owed again.
   const bool is_behind = is_refetched && head.writer == note_.former_writer() && head.number < note.round;
-  if (is_behind) note.done_until_ns = std::min(note.done_until_ns, head.began_ms * 1'000'000);
+  if (const int64_t began_ns = head.began_ms * 1'000'000; is_behind)
+    note.done_until_ns = std::min(note.done_until_ns, std::max<int64_t>(0, began_ns - file_time_error_ns(began_ns)));
   // A crash may have come between a commit and its note.
   const bool is_own_head = is_behind || head.writer == note_.writer();
   const std::optional<ArchiveRound> base = is_own_head && (!is_exact || head.number == note.round + 1) ? head

@@ -40,7 +40,8 @@ Status Recorder::run_round(Archive& archive, ArchiveRound& head, const std::set<
                            bool is_for_sync) {
   Changes& changes = parts_.changes;
   const int64_t began_ms = steady_ms();
-  Work work{.round = {archive, head, parts_.known}, .began_ns = file_clock_ns()};
+  // Not by file_clock_ns(), which lags: a restore of the moment before a removal would lack the file.
+  Work work{.round = {archive, head, parts_.known}, .began_ns = system_clock()->wall_ms() * 1'000'000};
   chunks_.begin(archive, head);
   copier_.begin_round(is_for_sync);
   settling_.begin();

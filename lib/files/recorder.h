@@ -54,7 +54,7 @@ class Recorder {
     Round round;
     std::vector<Copier::Copy> copies{};  // of the present pass
     std::string store{};                 // one of the files that are written in place
-    int64_t began_ns = 0;                // by file_clock_ns(): its first change
+    int64_t began_ns = 0;                // since 1970: its first change
     bool is_first_pass = true;
     bool is_settled = false;
   };

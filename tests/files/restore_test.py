@@ -96,6 +96,19 @@ class Restores(FilesCase):
         self.succeeds(node, "files", "restore", "-time", moment, "upload", self.top / "upload")
         self.assertEqual((self.top / "upload").read_text(), "1")
 
+    def test_a_moment_has_the_file_that_was_removed_right_after_it(self):
+        node, _, _ = self.history()
+        for number in range(8):
+            (node.files / "upload").write_text(str(number))
+            sync(node)
+            moment = time.time_ns() // 1_000_000
+            while time.time_ns() // 1_000_000 == moment:
+                pass
+            (node.files / "upload").unlink()
+            sync(node)
+            self.succeeds(node, "files", "restore", "-force", "-time", str(moment), "upload", self.top / "upload")
+            self.assertEqual((self.top / "upload").read_text(), str(number))
+
     def test_a_new_database_gives_no_later_move_to_a_moment(self):
         node, _, _ = self.history(shares=True)
         (node.files / "tenant").mkdir()

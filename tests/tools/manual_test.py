@@ -5,6 +5,7 @@ import re
 import shlex
 import subprocess
 import sys
+import time
 from contextlib import closing, suppress
 from http.client import HTTPConnection
 
@@ -20,6 +21,7 @@ if [ "$1" = sync ]; then set -- "$@" -timeout {LIMIT_S}s; fi
 exec {shlex.quote(LITEFS)} "$@"
 """
 # Has one upload, as a row and as a file. PUT replaces both.
+CLOCK_REALTIME_COARSE = 5  # gives files their times, and lags by up to a tick of the kernel
 APPLICATION = """
 import os, pathlib, sqlite3, sys, wsgiref.simple_server
 os.chdir(sys.argv[-1])
@@ -121,6 +123,8 @@ class Guides(Case):
         run("until for n in 1 2 3; do litefs wait -config node$n/litefs.yml -role primary -timeout 1s && break; done\n"
             f"do :; done; cd node$n && litefs backup sync -timeout {LIMIT_S}s")
         moment = run("date -Ins").strip()
+        after_ns = time.time_ns() + 1_000_000
+        until(lambda: time.clock_gettime_ns(CLOCK_REALTIME_COARSE) > after_ns)
         self.assertEqual(until(lambda: ask("PUT")), "rows: new; files: new")
 
         page = (TOP / "docs/recover/earlier-state.md").read_text()
