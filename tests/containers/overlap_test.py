@@ -9,12 +9,13 @@ import shlex
 import signal
 import sqlite3
 import subprocess
+import sys
 import time
 
 from container import QUICK_LEASE, ContainerCase, Writers
 from support.case import main_without_root
 from support.host import paused
-from support.node import CREATE, ROWS, insert, until
+from support.node import CREATE, MAKE_WHEN_FREE, ROWS, insert, until
 
 BARE = ["env", "-u", "LD_PRELOAD"]
 
@@ -271,6 +272,16 @@ class Overlap(ContainerCase):
             self.assertFalse(old.file.exists() or new.file.exists())
             made = old.litefs("run", "--", "sqlite3", old.file, ".timeout 60000", CREATE, insert(1))
             self.assertEqual(made.returncode, 0, made.stderr)
+
+    def test_a_database_that_is_made_as_soon_as_its_name_is_free_stays(self):
+        old, new = self.serving(), self.waiting()
+        until(lambda: new.read("app.db", ROWS) == [(1,)])
+        words = ["run", "-data", old.data, "--", sys.executable, "-c", MAKE_WHEN_FREE, old.file, CREATE, insert(7)]
+        with subprocess.Popen([old.program, *words], stdout=subprocess.PIPE) as maker:
+            maker.stdout.readline()
+            self.assertEqual(new.litefs("run", "--", "rm", new.file).returncode, 0)
+        self.assertEqual(maker.returncode, 0)
+        until(lambda: new.read("app.db", ROWS) == [(7,)])
 
     def test_such_a_removal_deletes_one_of_many_databases_that_rest(self):
         old, new = self.configured(), self.configured()

@@ -7,11 +7,12 @@ import shutil
 import signal
 import sqlite3
 import subprocess
+import sys
 
 from support import sandbox
 from support.case import Case, main
 from support.cluster import make_primary, primary_of, start_all
-from support.node import CREATE, WAL, insert, state_of, until
+from support.node import CREATE, MAKE_WHEN_FREE, WAL, insert, state_of, until
 
 MB = 1 << 20
 
@@ -267,6 +268,15 @@ class Vfs(Stories, Case):
 
 class Serve(Stories, Case):
     way = "serve"
+
+    def test_a_database_that_is_made_as_soon_as_its_name_is_free_stays(self):
+        node, = self.started(1)
+        words = [sys.executable, "-c", MAKE_WHEN_FREE, node.mount / "app.db", CREATE, insert(7)]
+        with subprocess.Popen(words, stdout=subprocess.PIPE) as maker:
+            maker.stdout.readline()
+            self.succeeds(node, "delete", "app.db")
+        self.assertEqual(maker.returncode, 0)
+        node.until_rows([7])
 
     def test_a_promoted_node_knows_a_file_that_was_made_while_it_was_stopped(self):
         former, promoted = self.started(2)

@@ -31,6 +31,14 @@ WAL = "PRAGMA journal_mode=WAL"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
 ROWS = "SELECT x FROM t ORDER BY x"
 
+# Its arguments are FILE STATEMENT... It prints a line, and makes the database anew in the instant that FILE is gone.
+MAKE_WHEN_FREE = """
+import os, sqlite3, sys
+print(flush=True)
+while os.path.exists(sys.argv[1]):
+    pass
+sqlite3.connect(sys.argv[1], timeout=60, isolation_level=None).executescript(";".join(sys.argv[2:]))
+"""
 # Its arguments are EXTENSION -config FILE. It runs the node, or joins the process that does.
 LOAD = """
 import os, signal, sqlite3, sys

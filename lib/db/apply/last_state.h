@@ -37,6 +37,8 @@ class LastState {
   void keep_file(Keep keep);
   // Does both.
   void keep_named(Keep keep);
+  // Whether the file has left its name. Then the name must not be removed: an application may have made the next file.
+  bool is_moved() const { return is_moved_; }
   // If the file was moved, keeps a copy instead, so that the connections that have it open cannot reach the state.
   void leave_inode();
 

@@ -253,7 +253,7 @@ Status ReplicaFiles::remove_files(const Position& after) {
   TRY(outgoing.prepare_removal());
   files_.end_guard();
   last.keep_file(keep);
-  TRY(files_.remove_file());
+  if (!last.is_moved()) TRY(files_.remove_file());
   TRY(outgoing.finish([&last] { last.leave_inode(); }));
   files_.place.note_found();
   state_.sums().shrink(0);

@@ -143,7 +143,7 @@ Status Removal::remove_closed() {
   if (shm) TRY(poison_wal_index(*shm, *env_.runtime));
   TRY(outgoing.lock_and_remove_companions());
   last.keep_file(Keep::kMove);
-  TRY(env_.files.remove_if_there(paths_.database()));
+  if (!last.is_moved()) TRY(env_.files.remove_if_there(paths_.database()));
   if (file.ok()) file.value().reset();
   TRY(outgoing.finish([&last] { last.leave_inode(); }));
   TRY(files_.sync_removal());
