@@ -34,8 +34,12 @@ Result<std::string> delete_database(FileSystem& files, const std::string& name, 
   }
   Status removed = files.remove(path);
   if (!removed.ok()) return Error(removed.error().code(), removed.error().message() + "; the node's log says why");
-  // What killed applications have left.
-  for (const std::string& file : beside) TRY(files.remove_if_there(file));
+  // What killed applications have left, unless the next database has the name already.
+  for (const std::string& file : beside) {
+    if (TRY(files.exists(path))) break;
+    removed = files.remove_if_there(file);
+    if (!removed.ok() && !TRY(files.exists(path))) return removed.error();
+  }
   return done;
 }
 
