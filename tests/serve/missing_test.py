@@ -278,6 +278,18 @@ class Serve(Stories, Case):
         self.assertEqual(maker.returncode, 0)
         node.until_rows([7])
 
+    def test_so_does_one_that_is_made_after_a_crash_in_the_deletion(self):
+        node, = self.started(1)
+        for row, mode in (7, WAL), (8, "PRAGMA journal_mode=DELETE"):
+            words = [sys.executable, "-c", MAKE_WHEN_FREE, node.mount / "app.db", mode, CREATE, insert(row)]
+            with subprocess.Popen(words, stdout=subprocess.PIPE, env={"KILL": str(node.process.pid)}) as maker:
+                maker.stdout.readline()
+                node.litefs("delete", "app.db")
+            self.assertEqual(maker.returncode, 0)
+            node.kill()
+            node.start().until_rows([row])
+            self.succeeds(node, "verify")
+
     def test_a_promoted_node_knows_a_file_that_was_made_while_it_was_stopped(self):
         former, promoted = self.started(2)
         make_primary(promoted)

@@ -32,11 +32,15 @@ CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
 ROWS = "SELECT x FROM t ORDER BY x"
 
 # Its arguments are FILE STATEMENT... It prints a line, and makes the database anew in the instant that FILE is gone.
-MAKE_WHEN_FREE = """
-import os, sqlite3, sys
+# If KILL is set, it kills that process first.
+MAKE_WHEN_FREE = f"""
+import os, signal, sqlite3, sys
+signal.alarm({LIMIT_S})
 print(flush=True)
 while os.path.exists(sys.argv[1]):
     pass
+if "KILL" in os.environ:
+    os.kill(int(os.environ["KILL"]), signal.SIGKILL)
 sqlite3.connect(sys.argv[1], timeout=60, isolation_level=None).executescript(";".join(sys.argv[2:]))
 """
 # Its arguments are EXTENSION -config FILE. It runs the node, or joins the process that does.

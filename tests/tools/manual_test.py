@@ -20,8 +20,8 @@ if [ "$1" = wait ]; then shift; set -- wait -timeout {LIMIT_S}s "$@"; fi
 if [ "$1" = sync ]; then set -- "$@" -timeout {LIMIT_S}s; fi
 exec {shlex.quote(LITEFS)} "$@"
 """
-# Has one upload, as a row and as a file. PUT replaces both.
 CLOCK_REALTIME_COARSE = 5  # gives files their times, and lags by up to a tick of the kernel
+# Has one upload, as a row and as a file. PUT replaces both.
 APPLICATION = """
 import os, pathlib, sqlite3, sys, wsgiref.simple_server
 os.chdir(sys.argv[-1])
