@@ -19,6 +19,9 @@ namespace {
 
 using State = VfsFile::State;
 
+// A writer on a replica that has missed so many loans of WAL_WRITE in a row gets SQLITE_BUSY.
+constexpr int kLoansMax = 8;
+
 constinit std::atomic<int> open_count{0};
 
 // It is made before a process opens a file of its own, as that needs a node, and before it closes one of its parent's.
@@ -431,6 +434,13 @@ bool checkpoints_replica(const State& state, int at, int flags) {
          state.binding->access().role() == NodeRole::kReplica;
 }
 
+// For a writer that has found WAL_WRITE taken although its node has let it write. A replica's node lends that lock only
+// for a moment (node/forward/fairness.h), and takes it back from a thread that the kernel has not run meanwhile.
+bool has_missed_loan(const State& state, int at, int flags) {
+  return begins_write(state, at, flags) && !state.binding->is_guest() &&
+         state.binding->access().role() == NodeRole::kReplica;
+}
+
 FramePlace::IndexHeaders index_headers(const State& state) {
   FramePlace::IndexHeaders headers;
   std::memcpy(headers.data(), const_cast<const void*>(state.index), headers.size());
@@ -505,8 +515,15 @@ int lock_index(sqlite3_file* f, int at, int n, int flags) {
   const auto marked_lock = [&] {
     return begins_write(state, at, flags) ? WriterMark(state.index).take(lock, unlock, is_settled) : lock();
   };
-  const int code =
-      is_queued ? state.queued.call(queue_place, WriterQueue(state.index), at, flags, marked_lock) : lock();
+  const auto lock_in_order = [&] {
+    return is_queued ? state.queued.call(queue_place, WriterQueue(state.index), at, flags, marked_lock) : lock();
+  };
+  int code = lock_in_order();
+  // SQLite does not call the busy handler in a transaction that has read, so the writer asks again by itself.
+  for (int loans = 1; code == SQLITE_BUSY && loans < kLoansMax && has_missed_loan(state, at, flags); ++loans) {
+    if (Status may = state.gate->may_write(); !may.ok()) return refuse_writer(f, may.error());
+    code = lock_in_order();
+  }
   if (code != SQLITE_OK) return code;
   if (begins_write(state, at, flags)) begin_audit(state);
   note_locks(state, at, n, flags);

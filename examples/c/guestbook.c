@@ -14,7 +14,7 @@
  * It also prints each change of its role, and each transaction that it captures or receives. To try it in two
  * terminals, after `litefs secret new book.secret`:
  *
- *   export LITEFS_SECRET=$(cat book.secret)           in both; without it anyone who reaches a port can read the book
+ *   export LITEFS_SECRET=$(cat book.secret)           in both; beyond loopback a node does not start without it
  *   ./guestbook /tmp/book1 127.0.0.1:20201
  *   ./guestbook /tmp/book2 127.0.0.1:20202 http://127.0.0.1:20201
  *

@@ -11,7 +11,7 @@ namespace litefs {
 namespace {
 
 constexpr std::string_view kTokenVersion = "lfs1";
-constexpr std::array kAccessRoleNames = {"anyone", "metrics", "read", "admin"};
+constexpr std::array kAccessRoleNames = {"anyone", "metrics", "status", "read", "admin"};
 constexpr size_t kTokenParts = 7;
 constexpr size_t kTokenNameCharsMax = 40;
 constexpr int64_t kTokenExpiryMaxSeconds = 253'402'300'799;  // the end of 9999
@@ -47,7 +47,8 @@ const char* access_role_name(AccessRole role) { return kAccessRoleNames.at(stati
 
 Result<AccessRole> parse_access_role(const std::string& name) {
   const auto* found = std::find(kAccessRoleNames.begin() + 1, kAccessRoleNames.end(), name);
-  if (found == kAccessRoleNames.end()) return Error(ErrorCode::kInvalid, "a token's role is metrics, read or admin");
+  if (found == kAccessRoleNames.end())
+    return Error(ErrorCode::kInvalid, "a token's role is metrics, status, read or admin");
   return static_cast<AccessRole>(found - kAccessRoleNames.begin());
 }
 
@@ -61,7 +62,7 @@ Result<Token> Token::make(const TokenRequest& request, const std::string& secret
     return Error(ErrorCode::kInvalid, "a token's name has up to 40 letters, digits, '-', '_' and '@'");
   }
   if (request.role > highest_role_by(secret))
-    return Error(ErrorCode::kInvalid, "a read replica's credential makes tokens only for the roles metrics and read");
+    return Error(ErrorCode::kInvalid, "a read replica's credential makes no token with the role admin");
   const std::string authority = names_authority ? hex_text(TRY(litefs::authority_key(secret))) : "";
   const std::string claims = std::string(kTokenVersion) + "." + access_role_name(request.role) + "." + request.name +
                              "." + random_hex(random, kIdBytes) + "." +

@@ -3,7 +3,7 @@
 // FORMAT: seven parts between dots. Hex digits are in lower case.
 //
 //   lfs1       the format's version
-//   role       metrics, read or admin
+//   role       metrics, status, read or admin
 //   name       for the log: up to 40 letters, digits and "-_@"; may be empty
 //   id         16 hex digits, by which the token is revoked
 //   expiry     decimal seconds since 1970; 0: never
@@ -22,7 +22,7 @@
 namespace litefs {
 
 // Each may do what those before it may.
-enum class AccessRole { kAnyone, kMetrics, kRead, kAdmin };
+enum class AccessRole { kAnyone, kMetrics, kStatus, kRead, kAdmin };
 
 const char* access_role_name(AccessRole role);
 // Of a token's role.

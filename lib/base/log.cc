@@ -27,6 +27,7 @@ void LogLine::append(std::string_view key, std::string_view value) {
 void LogLine::append(std::string_view key, const void* value, void (*print)(std::ostream&, const void*)) {
   if (!sink_) return;
   std::ostringstream out;
+  out.imbue(std::locale::classic());  // the application's may group digits
   print(out, value);
   append(key, out.str());
 }

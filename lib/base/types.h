@@ -27,6 +27,9 @@ struct Epoch {
   uint64_t value = 0;
   auto operator<=>(const Epoch&) const = default;
 };
+// The highest epoch that a node stores, or accepts from a peer. Real epochs follow a clock's microseconds at most.
+// DATA/node has room for one more digit, so a node with this epoch can still start again.
+inline constexpr uint64_t kEpochMax = 99'999'999'999'999'999;
 
 struct Checksum {
   uint64_t value = 0;

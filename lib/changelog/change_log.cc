@@ -16,6 +16,10 @@ namespace {
 constexpr size_t kBufferKeptBytes = 1u << 20;
 // A large record goes to the device in such steps while it is made, so that its sync finds little to do.
 constexpr uint64_t kWriteBehindBytes = 4u << 20;
+// A sync that also stores a file's new size takes about twice as long. So a log that gets many small syncs fills its
+// segment with zeros ahead of the entries.
+constexpr uint64_t kSmallSyncBytesMax = 32u << 10;
+constexpr uint64_t kSmallSyncsMin = 64;
 
 // It has over 30 functions: a third of them is ChangeLog's interface, and the others are the steps of an append, a cut
 // and an opening, which share the last segment's file.
@@ -52,8 +56,9 @@ class SegmentedChangeLog final : public ChangeLog {
       publish_segment(name, std::move(file), last);
     } else {
       Status written = active_->write_at(place.offset_bytes, buffer_);
-      if (!written.ok()) return undo(written.error(), cut_active(place.offset_bytes));
+      if (!written.ok()) return undo(written.error(), cut_torn_end(place.offset_bytes));
       publish(last);
+      fill_ahead(last.end_bytes());
     }
     if (buffer_.capacity() > kBufferKeptBytes) buffer_ = Bytes();
     return {};
@@ -98,7 +103,7 @@ class SegmentedChangeLog final : public ChangeLog {
     bool is_new = large_->place.is_new;
     uint64_t offset_bytes = large_->place.offset_bytes;
     large_.reset();
-    Status undone = is_new ? files_.remove(unfinished_path()) : cut_active(offset_bytes);
+    Status undone = is_new ? files_.remove(unfinished_path()) : cut_torn_end(offset_bytes);
     if (!undone.ok()) broken_ = undone.error();
   }
 
@@ -119,6 +124,7 @@ class SegmentedChangeLog final : public ChangeLog {
     // The name of a new segment comes seldom.
     if (directory_unsynced_) TRY(sync());
     if (unsynced_) sync_ = std::make_shared<LogSync>(active_);
+    if (unsynced_) count_sync();
     return sync_;
   }
 
@@ -173,6 +179,7 @@ class SegmentedChangeLog final : public ChangeLog {
     TRY(check_usable());
     state_->cuts.fetch_add(1);
     active_.reset();
+    zeros_end_bytes_ = 0;
     sync_.reset();
     unsynced_ = false;
     return breaking(remove_behind(nullptr));
@@ -201,6 +208,8 @@ class SegmentedChangeLog final : public ChangeLog {
   // What is not synced yet is synced by the next descriptor: the kernel knows it by the file.
   void close_files() override {
     CHECK(!large_);
+    static_cast<void>(cut_zeros().ok());  // the next segment's start tries again
+    small_syncs_ = 0;
     active_.reset();
     buffer_ = Bytes();
   }
@@ -250,10 +259,19 @@ class SegmentedChangeLog final : public ChangeLog {
     return status;
   }
 
-  // A read-only disk refuses this as it has refused the write, which has then left nothing to undo.
   Status cut_active(uint64_t size_bytes) {
-    const Status cut = active_->truncate(size_bytes);
-    return cut.ok() || TRY(active_->info()).size_bytes != size_bytes ? cut : Status();
+    TRY(active_->truncate(size_bytes));
+    zeros_end_bytes_ = 0;
+    return {};
+  }
+
+  // A read-only disk refuses the cut as it has refused the write, which has then left nothing to undo.
+  Status cut_torn_end(uint64_t end_bytes) {
+    const Status cut = cut_active(end_bytes);
+    if (cut.ok()) return {};
+    const uint64_t size_bytes = TRY(active_->info()).size_bytes;
+    const bool has_only_zeros = zeros_end_bytes_ != 0 && TRY(count_torn_bytes(*active_, end_bytes, size_bytes)) == 0;
+    return size_bytes == end_bytes || has_only_zeros ? Status() : cut;
   }
 
   // `error`, after an attempt to undo what it left behind.
@@ -275,8 +293,31 @@ class SegmentedChangeLog final : public ChangeLog {
   Status sync_active() {
     TRY(end_sync());
     if (unsynced_) TRY(breaking(active_->sync()));
+    if (unsynced_) count_sync();
     unsynced_ = false;
     return {};
+  }
+
+  void count_sync() {
+    const uint64_t end_bytes = end().offset_bytes;
+    const uint64_t before_bytes = std::exchange(synced_end_bytes_, end_bytes);
+    small_syncs_ = end_bytes <= before_bytes + kSmallSyncBytesMax ? small_syncs_ + 1 : 0;
+  }
+
+  // A failure costs only speed.
+  void fill_ahead(uint64_t end_bytes) {
+    if (small_syncs_ < kSmallSyncsMin || end_bytes < zeros_end_bytes_) return;
+    const uint64_t count = std::min(kZerosAheadBytes, end_bytes);
+    zeros_end_bytes_ = end_bytes + count;
+    if (!active_->write_at(end_bytes, Bytes(count)).ok()) small_syncs_ = 0;
+  }
+
+  // Only the last segment may have more than its entries.
+  Status cut_zeros() {
+    if (zeros_end_bytes_ == 0 || !active_ || large_ || broken_) return {};
+    TRY(end_sync());
+    unsynced_ = true;
+    return cut_active(end().offset_bytes);
   }
 
   Result<Place> next_place() {
@@ -294,6 +335,7 @@ class SegmentedChangeLog final : public ChangeLog {
       }
     }
     // Before the next segment begins: only the last one can be torn.
+    if (was_full) TRY(cut_zeros());
     if (was_full) TRY(sync_active());
     place.is_new = was_full || !place.before;
     CHECK(place.is_new || active_);
@@ -413,6 +455,7 @@ class SegmentedChangeLog final : public ChangeLog {
     TRY(remove_behind(&found.segment));
     publish(found.entry);
     TRY(active_->truncate(found.entry.end_bytes()));
+    zeros_end_bytes_ = 0;
     TRY(active_->sync());
     unsynced_ = false;
     return {};
@@ -467,6 +510,9 @@ class SegmentedChangeLog final : public ChangeLog {
   std::shared_ptr<LogSync> sync_;    // of active_, to be done by another thread
   bool unsynced_ = false;            // active_, as far as is known here
   bool directory_unsynced_ = false;  // names of segments
+  uint64_t zeros_end_bytes_ = 0;     // of active_. 0: it ends with its entries
+  uint64_t synced_end_bytes_ = 0;    // of the entries at the last sync
+  uint64_t small_syncs_ = 0;         // in a row
   std::optional<Error> broken_;
   Bytes buffer_;  // a batch
 };

@@ -24,8 +24,9 @@
 // by open().
 //
 // A record larger than memory should hold is appended in pieces: its envelope is written last, so
-// that a crash leaves a torn tail, which open() cuts. Segments are grown by the file system, not
-// preallocated; rotated when larger than segment_bytes, between appends. A segment is synced before
+// that a crash leaves a torn tail, which open() cuts. The last segment may end in zeros, which make
+// syncs faster, and which open() cuts too. Segments are rotated when larger than segment_bytes,
+// between appends. A segment loses its zeros and is synced before
 // the next one begins, so that after a power cut, too, only the last one can be torn: anything
 // wrong in an older one is an error.
 //

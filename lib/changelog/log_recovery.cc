@@ -83,16 +83,16 @@ Result<RecoveredLog> recover_log(FileSystem& files, const std::string& directory
     std::string why;
     std::optional<SegmentEntry> last = TRY(last_complete(reader, segment.name, known, why));
     if (last) {
-      uint64_t torn_bytes = segment.size_bytes - last->end_bytes();
+      const uint64_t torn_bytes = TRY(count_torn_bytes(*file, last->end_bytes(), segment.size_bytes));
       if (torn_bytes != 0) {
         log.warning("cut the torn end of a change log")
             .kv("path", path)
             .kv("offset", last->end_bytes())
             .kv("bytes", torn_bytes)
             .kv("reason", why);
-        TRY(file->truncate(last->end_bytes()));
-        segment.size_bytes = last->end_bytes();
       }
+      if (segment.size_bytes != last->end_bytes()) TRY(file->truncate(last->end_bytes()));
+      segment.size_bytes = last->end_bytes();
       recovered.last = last;
       recovered.file = std::move(file);
       break;

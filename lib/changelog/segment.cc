@@ -67,6 +67,14 @@ void encode_envelope(const Envelope& envelope, uint64_t offset_bytes, uint8_t* o
   store_le64(out + kHashOffset, XXH3_64bits_withSeed(out, kHashOffset, offset_bytes));
 }
 
+Result<uint64_t> count_torn_bytes(File& segment, uint64_t from_bytes, uint64_t to_bytes) {
+  const uint64_t count = to_bytes - from_bytes;
+  if (count == 0 || count > kZerosAheadBytes) return count;
+  Bytes rest(count);
+  TRY(segment.read_at(from_bytes, rest));
+  return std::ranges::all_of(rest, [](uint8_t byte) { return byte == 0; }) ? 0 : count;
+}
+
 Status check_segment_version(File& segment) {
   uint8_t magic[kEnvelopeMagicBytes] = {};
   TRY(segment.read_at(0, magic));

@@ -45,6 +45,11 @@ Result<Envelope> decode_envelope(ByteView bytes, uint64_t offset_bytes);
 // kUnsupported: the segment begins with an entry of a later release.
 Status check_segment_version(File& segment);
 
+// A busy log fills its last segment with zeros ahead of the entries, at most so many.
+constexpr uint64_t kZerosAheadBytes = 256u << 10;
+// How many bytes of a torn entry follow the entries, which end at `from_bytes`. 0 also if only zeros follow.
+Result<uint64_t> count_torn_bytes(File& segment, uint64_t from_bytes, uint64_t to_bytes);
+
 // Reads of a segment's first `limit_bytes` bytes through a window, forwards or backwards. The bytes
 // below the limit must not change.
 class SegmentReader {

@@ -563,12 +563,22 @@ void BackupKeys::finish_environment() {
   const bool is_render = value("RENDER") == "true";
   const bool is_preview = (is_render && value("IS_PULL_REQUEST") == "true") || !value("HEROKU_PR_NUMBER").empty() ||
                           names_pull_request(railway) || names_pull_request(fly) || names_pull_request(coolify);
-  std::string& name = backup_.environment;
+  const bool is_on_platform = is_render || !value("DYNO").empty() || !fly.empty() || !coolify.empty();
+  const auto completed = [&](const std::string& name) -> std::string {
+    if (is_preview && !name.starts_with(kPreviewEnvironment)) return kPreviewEnvironment;
+    if (!name.empty()) return name;
+    return railway.empty() && is_on_platform ? "production" : railway;
+  };
   const std::string given = value("LITEFS_ENVIRONMENT");
-  if (name.empty() || given.starts_with(kPreviewEnvironment)) name = given;
-  if (is_preview && !name.starts_with(kPreviewEnvironment)) name = kPreviewEnvironment;
-  if (name.empty()) name = railway;
-  if (name.empty() && (is_render || !value("DYNO").empty() || !fly.empty() || !coolify.empty())) name = "production";
+  const bool has_own_name = !backup_.environment.empty() && !given.starts_with(kPreviewEnvironment);
+  backup_.environment = completed(has_own_name ? backup_.environment : given);
+  // A platform calls staging "production" too, so its name counts only together with the application's own.
+  const std::string application = fly + value("RENDER_SERVICE_ID") + value("HEROKU_APP_NAME") +
+                                  value("RAILWAY_SERVICE_ID") + value("COOLIFY_RESOURCE_UUID");
+  if (given.empty() && application.empty()) return;
+  std::string& deployed = backup_.deploy_environment = completed(given);
+  if (deployed != backup_.environment) deployed += "/" + backup_.environment;
+  if (given.empty()) deployed += " of " + application;
 }
 
 void BackupKeys::finish_seed() {

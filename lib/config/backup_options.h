@@ -50,7 +50,10 @@ struct BackupOptions {
   int64_t heartbeat_ms = 300'000;
   bool restores_if_empty = false;
   std::string seed_url{};     // backup.seed-from: another backup, which is only read
-  std::string environment{};  // backup.environment, or what the platform says; empty: it has no name
+  std::string environment{};  // backup.environment, LITEFS_ENVIRONMENT or the platform's; empty: it has no name
+  // A running container hands the lease only to a container with the same value, such as "production of shop".
+  // backup.environment alone leaves it empty, because a test run of the same image has that key too.
+  std::string deploy_environment{};
   // Reached as `url` is. A node does not begin empty if one of these has a backup.
   std::vector<std::string> former_urls{};
   std::string mount_note{};  // no key: the file in which a node notes the mount of a file:// store

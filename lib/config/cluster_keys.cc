@@ -206,6 +206,8 @@ Status ClusterKeys::set_source(const std::string& key, const YamlNode& value) {
 Status ClusterKeys::set_peers(const std::string& key, const YamlNode& value) {
   std::vector<std::string>& peers = options_.lease.raft.peers;
   const std::vector<std::string> given = TRY(list(key, value));
+  if (given.size() > kFirstVotersMax)
+    return wrong(key, "names over " + std::to_string(kFirstVotersMax) + " voters; three or five are usual");
   for (const std::string& text : given) {
     const Result<HostPort> address = parse_http_url(text);
     if (!address.ok()) return wrong(key, address.error().message());
@@ -213,8 +215,7 @@ Status ClusterKeys::set_peers(const std::string& key, const YamlNode& value) {
     if (options_.lease.raft.has_peer(url)) return wrong(key, url + " is named twice");
     peers.push_back(url);
   }
-  if (peers.size() <= kFirstVotersMax) return {};
-  return wrong(key, "names over " + std::to_string(kFirstVotersMax) + " voters; three or five are usual");
+  return {};
 }
 
 Status ClusterKeys::set_election_timeout(const std::string& key, const YamlNode& value) {

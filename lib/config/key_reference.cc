@@ -68,7 +68,8 @@ constexpr KeyReference kKeyReferences[] = {
      "`refuse`, or go on from the `file` or from the `backup`."},
     {"http.addr", kLiteFsKey, ":20202", "",
      "The port for replication and the HTTP API. `127.0.0.1:20202` listens on one address. `0.0.0.0` means all "
-     "addresses, including IPv6. `none` opens no port."},
+     "addresses, including IPv6. `none` opens no port, and is the default for a node that has neither peers nor a "
+     "secret. Beyond loopback the node needs a secret."},
     {"http.peers", kNewKey, "true", "",
      "Whether other nodes may replicate through the port of `http.addr`. `false`, like `http.addr: none`, goes only "
      "with the leases `static` and `bucket`."},
@@ -105,7 +106,8 @@ constexpr KeyReference kKeyReferences[] = {
      "How the primary is chosen: `static`, `raft`, `bucket`, `etcd` or `consul`."},
     {"lease.candidate", kLiteFsKey, "true", "",
      "Whether this node may be elected. With `raft`, `false` makes a read replica of a node that is no voter. With "
-     "`static`, whether it is the primary: set `false` on every replica."},
+     "`static`, whether it is the primary. If the key is missing there, the primary is the node that listens at "
+     "`lease.advertise-url`."},
     {"lease.advertise-url", kLiteFsKey, "", "from the host name and port",
      "This node's URL, as `http://host:port`. With `static` it is the primary's URL, and replicas must set it."},
     {"lease.hostname", kLiteFsKey, "", "the machine's host name",
@@ -242,7 +244,9 @@ constexpr KeyReference kKeyReferences[] = {
      "The application runs on the primary alone, so every request goes there."},
     {"proxy.max-connections", kNewKey, "4096", "",
      "The limit on client connections; at most a sixteenth of `ulimit -Hn`."},
-    {"proxy.max-lag", kLiteFsKey, "10s", "", "Above this lag `/litefs/health` answers 503. `0` means no limit."},
+    {"proxy.max-lag", kLiteFsKey, "10s", "",
+     "Above this lag a replica sends reads to the primary, or answers 503, and `/litefs/health` answers 503. `0` "
+     "allows stale reads."},
     {"proxy.primary-redirect-timeout", kLiteFsKey, "10s", "",
      "How long a write waits for a primary before it gets 503."},
     {"proxy.position-timeout", kNewKey, "5s", "",
@@ -280,7 +284,8 @@ constexpr KeyReference kKeyReferences[] = {
     {"security.accept-plain", kNewKey, "false", "",
      "Also take plain connections, with all rights, while a cluster changes to TLS."},
     {"security.insecure", kNewKey, "false", "",
-     "Says that you want a plain port off loopback, so that it is not reported as a risk."},
+     "Lets the node listen beyond loopback without a secret, so that anyone who reaches the port can read and replace "
+     "the databases. `LITEFS_INSECURE=1` does the same."},
     {"backup.url", kLiteFsKey, "", "",
      "The store: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `abs://ACCOUNT@CONTAINER/PREFIX`, or `file:///PATH` for a "
      "directory outside `data.dir` and `fuse.dir`. It must not be empty."},

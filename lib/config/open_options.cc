@@ -86,6 +86,7 @@ OptionsContext context_of_process() {
   context.needs_mount = false;
   context.is_ephemeral = is_on_ephemeral_storage;
   context.secret = secret_in_environment();
+  if (const char* insecure = std::getenv(kInsecureVariable)) context.insecure = insecure;
   if (const char* region = std::getenv(kRegionVariable)) context.region = region;
   return context;
 }

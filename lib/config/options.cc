@@ -80,6 +80,8 @@ class Reader : public ValueReader {
     security_.finish(values_);
     backup_.finish(values_);
     durability_.finish();
+    finish_port();
+    finish_named_settings();
     report(files_.finish());
     return result();
   }
@@ -284,6 +286,29 @@ class Reader : public ValueReader {
     }
     options_.primary = {options_.hostname, options_.listen.port};
     return {};
+  }
+
+  // A secret, or its explicit absence, says that other machines are to reach the node.
+  void finish_port() {
+    const SecurityOptions& security = options_.security;
+    const bool has_peers = options_.lease.elects() || !options_.candidate || values_.contains("lease.advertise-url") ||
+                           (values_.contains("http.peers") && options_.takes_peers) ||
+                           options_.durability.waits_for_replicas();
+    if (has_peers || values_.contains("http.addr") || security.is_on() || security.is_insecure) return;
+    options_.listens = options_.takes_peers = false;
+    options_.listen.host = "localhost";
+  }
+
+  void finish_named_settings() {
+    const bool has_url = values_.contains("lease.advertise-url") && !values_.at("lease.advertise-url").empty();
+    const bool has_candidate = values_.contains("lease.candidate");
+    const auto is_durability = [](const auto& value) { return value.first.starts_with("durability."); };
+    options_.is_candidate_by_url = !options_.lease.elects() && has_url && !has_candidate;
+    options_.named = {.lease = values_.contains("lease.type"),
+                      .role = has_url || has_candidate,
+                      .cluster = values_.contains("cluster.id"),
+                      .durability = options_.backup.is_on() || std::ranges::any_of(values_, is_durability),
+                      .no_port = values_.contains("http.addr") && !options_.listens};
   }
 
   const std::vector<std::string> names_ = configuration_keys();

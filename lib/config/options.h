@@ -8,6 +8,7 @@
 // only the machine can tell (whether directories exist, the port is free). Thread rule: plain values, any thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -145,6 +146,17 @@ struct ReplicaWrites {
   int64_t turn_max_ms = 300'000;
 };
 
+// Which of the settings that a data directory remembers the configuration names (node/cluster/stored_settings.h).
+struct NamedSettings {
+  bool lease = false;       // lease.type
+  bool role = false;        // lease.candidate or lease.advertise-url
+  bool cluster = false;     // cluster.id
+  bool durability = false;  // a key below `durability`, or a backup, from which the level may follow
+  bool no_port = false;     // 'http.addr: none'
+
+  bool is_guest() const { return !lease && !role && !cluster && !durability; }
+};
+
 struct Options {
   std::string fuse_dir;  // absolute, as data_dir; neither lies in the other. Empty: no mount
   bool fuse_allow_other = false;
@@ -175,6 +187,9 @@ struct Options {
   LeaseOptions lease;
   // Whether this node may be the primary. With the static lease the one candidate is it.
   bool candidate = true;
+  // The static lease has lease.advertise-url and no lease.candidate. The node that the URL leads to is the candidate.
+  bool is_candidate_by_url = false;
+  NamedSettings named;
   std::string hostname;  // what other nodes call this one; never empty
   HostPort primary;      // lease.advertise-url: where this node is reached; with the static lease, the primary
   // How long a starting replica waits for a primary that cannot be reached before it shows what it last had from it.
@@ -204,6 +219,7 @@ struct OptionsContext {
   std::string working_directory;  // what relative paths are relative to; absolute
   bool needs_mount = true;        // else fuse.dir has no default
   std::optional<std::string> secret{};  // LITEFS_SECRET, which counts even if variables are not replaced
+  std::string insecure{};               // LITEFS_INSECURE, likewise
   std::string region{};                 // FLY_REGION, likewise
   // Whether a directory is lost with its container (env/ephemeral_storage.h). Empty: every directory lasts.
   std::function<bool(const std::string& path)> is_ephemeral{};
@@ -228,19 +244,20 @@ inline std::string serve_files_dir(const Options& options) {
   return options.program.serve.dir.empty() && options.fuse_dir.empty() ? options.data_dir + "/db" : options.data_dir;
 }
 
-// The address at which a client may get at the databases.
-inline HostPort exposed_address(const Options& options) {
-  const bool is_closed = !options.takes_peers && options.http_control != HttpControl::kAll;
-  return is_closed ? HostPort{"localhost", options.listen.port} : options.listen;
-}
-
 // A static replica's lease.advertise-url is its primary's.
 inline NodePlace place_of(const Options& options) {
   const bool is_advertised = options.lease.elects() || options.candidate;
-  return {exposed_address(options), is_advertised ? options.primary.host : "", options.hostname};
+  return {options.listen, is_advertised ? options.primary.host : "", options.hostname};
 }
 
 // Whether `path` is `directory` or lies in it; both absolute and without "." and "..".
 bool is_inside(const std::string& path, const std::string& directory);
+
+// Whether `path` lies in the data directory, in the mount, or among the application's replicated files.
+inline bool is_in_node_directories(const Options& options, const std::string& path) {
+  const auto has_path = [&](const std::string& directory) { return !directory.empty() && is_inside(path, directory); };
+  return has_path(options.data_dir) || has_path(options.fuse_dir) ||
+         std::ranges::any_of(options.program.files.directories, has_path, &FilesOptions::Directory::path);
+}
 
 }  // namespace litefs

@@ -82,6 +82,12 @@ void SecurityKeys::finish(const std::map<std::string, std::string>& values) {
                           "security.key-file", "security.peer-names"}) {
     if (has(key) && !values.contains(key)) wrong(key, "is empty, or its variable is");
   }
+  if (const std::string& insecure = reader_.context().insecure; !insecure.empty() && !has("security.insecure")) {
+    const Result<bool> is_on = insecure == "1" || insecure == "0" ? Result(insecure == "1") : parse_bool(insecure);
+    if (!is_on.ok())
+      wrong("security.insecure", std::string("from ") + kInsecureVariable + ": " + is_on.error().message());
+    security_.is_insecure = is_on.ok() && is_on.value();
+  }
   if (has("security.secret") && has("security.secret-file")) wrong("security.secret-file", "excludes security.secret");
   const bool has_certificates = has("security.ca-file") || has("security.cert-file") || has("security.key-file");
   for (const char* key : {"security.ca-file", "security.cert-file", "security.key-file"}) {

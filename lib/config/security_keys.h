@@ -1,5 +1,5 @@
-// The keys of litefs.yml below `security`, and LITEFS_SECRET. The files that they name are read by the node, so a
-// command needs no right to them. Thread rule: one thread.
+// The keys of litefs.yml below `security`, LITEFS_SECRET and LITEFS_INSECURE. The files that they name are read by the
+// node, so a command needs no right to them. Thread rule: one thread.
 #pragma once
 
 #include <vector>
@@ -7,6 +7,8 @@
 #include "config/value_reader.h"
 
 namespace litefs {
+
+inline constexpr const char* kInsecureVariable = "LITEFS_INSECURE";
 
 class SecurityKeys {
  public:

@@ -24,18 +24,6 @@ std::string held_back(const std::string& written) {
   return word.append(kHeldMark);
 }
 
-// Where what begins with the dollar sign at `at` ends. A "${" that its line does not close is all of it.
-size_t variable_end(const std::string& text, size_t at) {
-  if (text.compare(at, 2, "$$") == 0) return at + 2;
-  if (text.compare(at, 2, "${") == 0) {
-    const size_t close = text.find_first_of("}\n", at);
-    return close != std::string::npos && text[close] == '}' ? close + 1 : at + 2;
-  }
-  size_t end = at + 1;
-  while (end < text.size() && (std::isalnum(static_cast<unsigned char>(text[end])) || text[end] == '_')) ++end;
-  return end;
-}
-
 bool is_word_character(char c) { return std::isalnum(static_cast<unsigned char>(c)) || c == '_'; }
 
 // Whether YAML reads `value` as it is, wherever it stands.
@@ -89,13 +77,17 @@ bool is_structure(const std::string& value, const YamlPlace& place, bool is_alon
 
 class Expansion {
  public:
-  Expansion(const std::string& text, const VariableLookup& lookup) : text_(text), lookup_(lookup) {}
+  Expansion(const std::string& text, const VariableLookup& lookup) : text_(text), lookup_(lookup) {
+    for (size_t at = 0; at < text.size(); ++at) {
+      if (text[at] == '}' || text[at] == '\n') closers_.push_back(at);
+    }
+  }
 
   ExpandedFile run() {
     file_.source_lines.push_back(line_);
     while (at_ < text_.size() && file_.text.size() + set_aside_bytes_ <= kYamlBytesMax) {
       if (text_[at_] == '$') {
-        const std::string written = text_.substr(at_, variable_end(text_, at_) - at_);
+        const std::string written = text_.substr(at_, variable_end(at_) - at_);
         at_ += written.size();
         const std::string value = lookup_ ? replacement(written) : held_back(written);
         file_.source_lines.insert(file_.source_lines.end(),
@@ -114,6 +106,18 @@ class Expansion {
   }
 
  private:
+  // Where what begins with the dollar sign at `at` ends. A "${" that its line does not close is all of it.
+  size_t variable_end(size_t at) {
+    if (text_.compare(at, 2, "$$") == 0) return at + 2;
+    if (text_.compare(at, 2, "${") == 0) {
+      const auto close = std::ranges::lower_bound(closers_, at);
+      return close != closers_.end() && text_[*close] == '}' ? *close + 1 : at + 2;
+    }
+    size_t end = at + 1;
+    while (end < text_.size() && is_word_character(text_[end])) ++end;
+    return end;
+  }
+
   // What stands for the variable in the text that YAML reads.
   std::string replacement(const std::string& as_in_file) {
     const std::string written = without_escapes(as_in_file);
@@ -167,13 +171,13 @@ class Expansion {
   }
 
   // Whether only blanks, other variables and a comment follow, up to the end of the line or of an item in brackets.
-  bool ends_value(bool in_brackets) const {
+  bool ends_value(bool in_brackets) {
     size_t at = at_;
     for (int words = 0; at < text_.size() && words < kFollowersMax; ++words) {
       const size_t next = text_.find_first_not_of(" \t\r", at);
       if (next == std::string::npos || text_[next] == '\n' || (text_[next] == '#' && next > at)) return true;
       if (text_[next] != '$') return in_brackets && (text_[next] == ',' || text_[next] == ']' || text_[next] == '}');
-      at = variable_end(text_, next);
+      at = variable_end(next);
     }
     return at == text_.size();
   }
@@ -188,6 +192,7 @@ class Expansion {
 
   const std::string& text_;
   const VariableLookup& lookup_;
+  std::vector<size_t> closers_;  // the places of closing braces and line ends
   ExpandedFile file_;
   size_t at_ = 0;  // in `text_`, behind the variable that is being replaced
   int line_ = 1;

@@ -160,11 +160,6 @@ Status IpcClient::take_state() {
   return {};
 }
 
-bool IpcClient::is_candidate() {
-  MutexLock lock(mutex_);
-  return state_.candidate;
-}
-
 std::string IpcClient::primary_hostname() {
   MutexLock lock(mutex_);
   return state_.primary_hostname;

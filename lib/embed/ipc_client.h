@@ -27,8 +27,6 @@ class IpcClient {
   bool may_capture() const { return may_capture_; }
   bool asks_commits() const { return asks_commits_; }
   std::string primary_hostname();
-  // What the owner's options say.
-  bool is_candidate();
   // kIo: the database is stopped, and why.
   Status check_running(const std::string& database);
 

@@ -12,6 +12,8 @@
 #include "embed/process_exit.h"
 #include "env/quiet_signals.h"
 #include "env/worker_pool.h"
+#include "node/cluster/candidate_by_url.h"
+#include "node/cluster/stored_settings.h"
 #include "node/core/node_file.h"
 #include "node/incidents/incident_watch.h"
 #include "node/output_gate.h"
@@ -80,6 +82,7 @@ Result<std::unique_ptr<NodeAccess>> NodeAccess::open(const OpenOptions& given, N
   auto access = std::unique_ptr<NodeAccess>(new NodeAccess(given, listener, mode));
   access->directory_ = TRY(DirectoryUse::begin(access->files_, options.data_dir));
   access->options_.data_dir = access->directory_->data_dir();
+  TRY(find_candidate_by_url(access->files_, access->options_));
   access->databases_ = {access->options_.data_dir + "/db", admit_companion};
   access->databases_.data_dir = GuardedDataDir::of(access->options_.data_dir, true);
   access->past_ = past_states(
@@ -101,7 +104,7 @@ Status NodeAccess::join() {
   for (;;) {
     is_guest_ = mode_ == Mode::kOwnerOrClient;
     if (is_guest_) {
-      Status joined = become_client();
+      Status joined = become_client(/*is_opening=*/true);
       const bool is_absent = !joined.ok() && (joined.error().code() == ErrorCode::kNotFound ||
                                               joined.error().code() == ErrorCode::kUnavailable ||
                                               joined.error().code() == ErrorCode::kCancelled);
@@ -110,7 +113,7 @@ Status NodeAccess::join() {
     }
     Status owns = become_owner();
     if (owns.ok() || owns.error().code() != ErrorCode::kBusy) return owns;
-    Status joined = become_client();
+    Status joined = become_client(/*is_opening=*/true);
     if (joined.ok()) return joined;
     switch (joined.error().code()) {
       case ErrorCode::kUnsupported:
@@ -246,15 +249,13 @@ Status NodeAccess::become_owner() {
   return {};
 }
 
-Status NodeAccess::become_client() {
+Status NodeAccess::become_client(bool is_opening) {
   NodeOwner owner;
   owner.client = TRY(IpcClient::connect(options_.data_dir, is_guest_));
   const bool may_own = mode_ == Mode::kOwnerOrClient && !is_guest_;
-  if (may_own && owner.client->role() != NodeRole::kStarting && owner.client->is_candidate() != options_.candidate) {
-    return Error(ErrorCode::kInvalid, "the node of " + options_.data_dir + ", which another process runs, is " +
-                                          (options_.candidate ? "a replica" : "the primary") +
-                                          "; all processes need the same options");
-  }
+  // Later on other threads read the options.
+  if (may_own && is_opening) TRY(take_stored_durability(files_, options_));
+  if (may_own) TRY(check_settings_for_join(files_, options_));
   // Not before: a starting owner would take this process for one that has databases open.
   if (!is_guest_) TRY(directory_->lock());
   if (follows_) static_cast<void>(owner.client->call({ipc::FollowPositions()}).ok());
@@ -291,7 +292,7 @@ void NodeAccess::take_over() {
       log_.info("this process runs the node from here on");
       break;
     }
-    Status joined = owns.error().code() == ErrorCode::kBusy ? become_client() : owns;
+    Status joined = owns.error().code() == ErrorCode::kBusy ? become_client(/*is_opening=*/false) : owns;
     if (joined.ok()) break;
     const ErrorCode code = joined.error().code();
     const bool retries =

@@ -6,6 +6,8 @@
 // SQLite's connections stay open meanwhile. What they ask for waits, up to kOwnerMax; then it fails as a full disk
 // would, so that SQLite takes the transaction back. Commits in the WAL do not wait: the next owner captures them.
 //
+// Only a process with the directory's settings may own the node, or join it (node/cluster/stored_settings.h).
+//
 // A process that finds `litefs serve` running is its guest (guest_server.h), and stays one when that node ends.
 //
 // DATA/lock has two locks (node_file.h). The owner holds the first. The owner and all clients share the second, so that
@@ -120,7 +122,7 @@ class NodeAccess final : private NodeListener {
         listener_(listener),
         mode_(mode) {}
   Status become_owner();
-  Status become_client();
+  Status become_client(bool is_opening);
   Status join();
   void run();
   void take_over();

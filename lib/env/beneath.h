@@ -66,6 +66,9 @@ struct SharedDirectory {
   // Is asked about each file that has been opened there. An error refuses the open. Null: nothing is asked.
   std::function<Status(FileSystem& files, const std::string& path, const FileInfo& file)> admit{};
   GuardedDataDir data_dir{};
+  // Is asked about each path there that has a slash, relative to `path`. True: no such file exists, and none can be
+  // made.
+  std::function<bool(const std::string& name)> hides{};
 };
 
 // As posix_file_system(), but whatever opens or changes something below `shared` follows the rules above, and takes

@@ -12,6 +12,7 @@
 #include <sstream>
 #include <vector>
 
+#include "base/words.h"
 #include "env/file.h"
 
 namespace litefs {
@@ -46,13 +47,13 @@ std::vector<BlockDevice> block_devices() {
   std::vector<BlockDevice> devices;
   std::istringstream table(kernel_statistics("/proc/diskstats"));
   for (std::string line; std::getline(table, line);) {
-    std::istringstream words(line);
+    Words words(line);
     unsigned major_number = 0;
     unsigned minor_number = 0;
     std::string name;
     std::array<uint64_t, kInFlightField> fields{};
-    words >> major_number >> minor_number >> name;
-    for (uint64_t& field : fields) words >> field;
+    words.number(major_number).number(minor_number).word(name);
+    for (uint64_t& field : fields) words.number(field);
     if (words)
       devices.push_back({makedev(major_number, minor_number), fields[kWrittenSectorsField - 1], fields.back()});
   }

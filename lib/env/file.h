@@ -123,6 +123,8 @@ class FileSystem {
   Status remove_if_there(const std::string& path);
   // Null where there is nothing.
   Result<std::unique_ptr<File>> open_if_there(const std::string& path, OpenMode mode);
+  // Opens for reading. Null where there is no regular file.
+  Result<std::unique_ptr<File>> open_if_regular(const std::string& path);
   // Reads a whole file of at most bytes_max.
   Result<Bytes> read_all(const std::string& path, size_t bytes_max);
   // Writes beside, syncs, renames into place, syncs the directory: after a crash it is the old or the new.

@@ -295,6 +295,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Result<FileInfo> info(const std::string& path) override {
+    if (is_hidden(path)) return errno_error(ENOENT, "stat " + path);
     const auto look = [&]() -> Result<FileInfo> {
       struct stat st;
       if (lstat(path.c_str(), &st) != 0) return errno_error(errno, "stat " + path);
@@ -309,6 +310,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status remove(const std::string& path) override {
+    if (is_hidden(path)) return errno_error(ENOENT, "remove " + path);
     const Beneath place = place_of(path);
     const bool is_removed =
         place.ok() && (unlinkat(place.directory(), place.name(), 0) == 0 ||
@@ -317,6 +319,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status rename(const std::string& from, const std::string& to) override {
+    if (is_hidden(from) || is_hidden(to)) return errno_error(ENOENT, "rename " + from + " to " + to);
     const Beneath source = place_of(from);
     if (!source.ok()) return shared_error(errno, "rename " + from);
     const Beneath target = place_of(to);
@@ -327,6 +330,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status set_owner(const std::string& path, uint32_t uid, uint32_t gid, uint32_t mode) override {
+    if (is_hidden(path)) return errno_error(ENOENT, "change the owner of " + path);
     MutexLock lock(mode_mutex_);
     if (is_shared(path) || is_guarded(path)) return set_shared_owner(place_of(path), path, {uid, gid, mode});
     if (chown(path.c_str(), uid, gid) != 0) return errno_error(errno, "change the owner of " + path);
@@ -383,6 +387,12 @@ class PosixFileSystem final : public FileSystem {
     return path.size() > shared_->path.size() && path.starts_with(shared_->path) && path[shared_->path.size()] == '/';
   }
 
+  bool is_hidden(const std::string& path) const {
+    if (!is_shared(path) || !shared_->hides) return false;
+    const size_t begin = shared_->path.size() + 1;
+    return path.find('/', begin) != std::string::npos && shared_->hides(path.substr(begin));
+  }
+
   bool is_guarded(const std::string& path) const { return shared_ && shared_->data_dir.guards(path); }
 
   Beneath place_of(const std::string& path) const {
@@ -398,6 +408,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Result<OwnedDescriptor> open_shared(const std::string& path, int flags) {
+    if (is_hidden(path)) return errno_error(ENOENT, "open " + path);
     const Beneath place = place_of(path);
     if (!place.ok()) return shared_error(errno, "open " + path);
     const auto open_with = [&](int more) {
@@ -522,6 +533,12 @@ Result<std::unique_ptr<File>> FileSystem::open_if_there(const std::string& path,
   Result<std::unique_ptr<File>> file = open(path, mode);
   if (!file.ok() && file.error().code() == ErrorCode::kNotFound) return std::unique_ptr<File>();
   return file;
+}
+
+Result<std::unique_ptr<File>> FileSystem::open_if_regular(const std::string& path) {
+  const Result<FileInfo> there = info(path);
+  if (there.ok() && !S_ISREG(there.value().mode)) return std::unique_ptr<File>();
+  return open_if_there(path, OpenMode::kReadOnly);
 }
 
 Result<Bytes> FileSystem::read_all(const std::string& path, size_t bytes_max) {

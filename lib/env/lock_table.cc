@@ -7,6 +7,8 @@
 #include <sstream>
 #include <string>
 
+#include "base/words.h"
+
 namespace litefs {
 
 // A line is "1: POSIX  ADVISORY  READ 4711 00:3c:17 123 123". That of a waiter has "->" before the kind.
@@ -14,10 +16,11 @@ namespace litefs {
 std::vector<ListedLock> parse_locks(std::istream& table) {
   std::vector<ListedLock> locks;
   for (std::string line; std::getline(table, line);) {
-    std::istringstream words(line.starts_with("lock:") ? line.substr(line.find(':') + 1) : line);
+    Words words(std::string_view(line).substr(line.starts_with("lock:") ? line.find(':') + 1 : 0));
     std::string number, kind, advisory, type, file, last;
     ListedLock lock;
-    if (!(words >> number >> kind >> advisory >> type >> lock.pid >> file >> lock.first >> last)) continue;
+    words.word(number).word(kind).word(advisory).word(type);
+    if (!words.number(lock.pid).word(file).number(lock.first).word(last)) continue;
     if (kind != "POSIX" && kind != "OFDLCK") continue;
     const auto major_number = static_cast<unsigned>(std::strtoul(file.c_str(), nullptr, 16));
     const auto minor_number = static_cast<unsigned>(std::strtoul(file.c_str() + file.find(':') + 1, nullptr, 16));

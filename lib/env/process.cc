@@ -19,6 +19,7 @@
 #include <map>
 #include <sstream>
 
+#include "base/words.h"
 #include "env/file.h"
 #include "env/lock_table.h"
 #include "env/pid_namespace.h"
@@ -231,8 +232,8 @@ std::vector<int64_t> field_numbers(const std::string& path, const std::string& f
   std::vector<int64_t> found;
   for (std::string line; found.empty() && std::getline(file, line);) {
     if (!line.starts_with(field + ":")) continue;
-    std::istringstream numbers(line.substr(field.size() + 1));
-    for (int64_t number = 0; numbers >> number;) found.push_back(number);
+    Words numbers(std::string_view(line).substr(field.size() + 1));
+    for (int64_t number = 0; numbers.number(number);) found.push_back(number);
   }
   return found;
 }
@@ -261,7 +262,7 @@ DatabaseUsers find_database_users(const std::set<std::string>& databases) {
     std::string word;
     while (info >> word && word != "flags:") continue;
     int flags = 0;
-    info >> std::oct >> flags;
+    if (info >> word) Words(word).number(flags, 8);
     use.may_write = use.may_write || (flags & O_ACCMODE) == O_RDWR;
     const std::string tracer = "/proc/self/task/" + std::to_string(status_number(std::stoi(pid), "TracerPid"));
     use.is_hooked = use.is_hooked || (flags & O_NONBLOCK) != 0 || access(tracer.c_str(), F_OK) == 0;

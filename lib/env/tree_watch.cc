@@ -35,7 +35,7 @@ Result<int> TreeWatch::add(const std::string& real_path, uint32_t mask) const {
 }
 
 Status TreeWatch::add_directory(const std::string& real_path, const std::string& path, bool is_top) {
-  const int watch = TRY(add(real_path, kEventsOfNames | (scope_ == Scope::kContent ? IN_MODIFY | IN_CLOSE_WRITE : 0)));
+  const int watch = TRY(add(real_path, kEventsOfNames | IN_CLOSE_WRITE | (scope_ == Scope::kContent ? IN_MODIFY : 0)));
   directories_[watch] = {path, is_top};
   return {};
 }

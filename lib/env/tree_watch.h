@@ -54,7 +54,7 @@ class TreeWatch {
   enum class Use { kRead, kWrite };
   using Tell = std::function<void(const TreeEvent&)>;
 
-  // The descriptor outlives this object. With kNames, writes and closes raise no events.
+  // The descriptor outlives this object. With kNames, writes raise no events.
   TreeWatch(int inotify, Scope scope) : inotify_(inotify), scope_(scope) {}
 
   // Events have `path`, and a slash unless that is empty, before a name. kNoSpace: no watch is free.

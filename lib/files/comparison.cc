@@ -100,10 +100,12 @@ class Comparison {
       return {};
     }
     differing_.insert(path);
-    const bool is_cut =
-        terms_.has_power_cut && entry && is_file && (stamp.size_bytes == 0 || stamp.mtime_ns <= entry->mtime_ns);
+    // An image may give a new version of a file any time.
+    const bool is_cut = terms_.has_power_cut && entry && is_file &&
+                        (stamp.size_bytes == 0 || (!terms_.brought && stamp.mtime_ns <= entry->mtime_ns));
     const bool is_new = terms_.new_files_count && !entry && !(terms_.changed && has_archive_changed(path));
-    const bool is_chosen = is_file && terms_.brought && TRY(terms_.brought->judge(archive_, path, stamp, entry));
+    const bool is_chosen =
+        is_file && !is_cut && terms_.brought && TRY(terms_.brought->judge(archive_, path, stamp, entry));
     if (is_new || is_chosen || (terms_.own_changes_count && !has_archive_changed(path) && !is_cut)) {
       parts_.changes.owe(path, {.must_read = true});
       return {};

@@ -3,6 +3,7 @@
 // That is done at each start, and whenever the archive is no continuation of the one that the directory has had. The
 // *base* is the last round that both are known to share.
 //
+//   after a power cut, the file is empty               the archive wins
 //   a new container has brought the file               see brought_files.h
 //   the archive has changed the path since the base    the archive wins
 //   the directory's changes do not count               the archive wins
@@ -10,7 +11,7 @@
 //     changed since it was last checked, or its
 //     volume is empty
 //   after a power cut, the name is missing, or the     the archive wins
-//     file is empty or no newer than the archive's
+//     file is no newer than the archive's
 //   anything else                                      the directory wins
 //
 // The archive's victory replaces a file unkept only if it is an earlier version out of the archive.

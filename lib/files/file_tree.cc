@@ -56,6 +56,26 @@ bool is_git_lock(const std::string& path, const std::function<bool(const std::st
   return false;
 }
 
+bool is_second_name(const FilesOptions& files, const DatabasePlace& databases, const std::string& name) {
+  const std::string start = databases.directory == "/" ? "/" : databases.directory + "/";
+  for (size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
+    const std::string link = start + name.substr(0, end);
+    std::error_code unknown;
+    if (!std::filesystem::is_symlink(link, unknown)) continue;
+    const auto has_link = [&](const FilesOptions::Directory& one) {
+      return link.starts_with(one.path + "/") &&
+             !FileChoice{.excluded = one.excluded}.excludes(link.substr(one.path.size() + 1));
+    };
+    const std::filesystem::path top = std::filesystem::canonical(start, unknown);
+    const std::filesystem::path target = std::filesystem::canonical(link, unknown);
+    if (top.empty() || target.empty() || !is_inside(target, top) || std::ranges::none_of(files.directories, has_link))
+      continue;
+    const std::string rest = name.substr(end + 1), first_name = (target / rest).lexically_relative(top);
+    if (rest.empty() || databases.choice.takes(FileName::parse(first_name).database)) return true;
+  }
+  return false;
+}
+
 bool is_sqlite_database(const std::string& path) {
   struct stat info = {};
   if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_nlink == 0) return false;
@@ -249,6 +269,8 @@ FileTree::Use FileTree::use_of_main_file(const std::string& path) const {
   if (databases_.choice.finds_by_use && !is_known_database(name) &&
       obstacle_to_adoption(*files_, shown(path), name) != Obstacle::kNone)
     return Use::kOrdinary;
+  // Also beside a WAL: its connection may close before the node looks, and leave no sign of its use.
+  if (!is_own && is_written_once(*files_, shown(path))) return Use::kOrdinary;
   uint8_t first[kSqliteMagicBytes] = {};
   const Result<Place> found = place(path);
   const Result<Descriptor> file = found.ok() ? found.value().open(FileEntry::Kind::kFile) : found.error();

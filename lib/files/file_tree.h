@@ -127,6 +127,9 @@ class FileTree {
 
 // `exists` is asked about paths that begin as `path` does.
 bool is_git_lock(const std::string& path, const std::function<bool(const std::string&)>& exists);
+// Whether `name`, below serve.dir, leads through a replicated link to a place that has a database's name of its own, as
+// after `mv old new; ln -s new old`. The node must not see the file there twice, nor remove it under its former name.
+bool is_second_name(const FilesOptions& files, const DatabasePlace& databases, const std::string& name);
 // Whether this is a regular file that has a name and such a header. It follows links.
 bool is_sqlite_database(const std::string& path);
 

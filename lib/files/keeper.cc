@@ -298,7 +298,9 @@ Status Keeper::compare(Archive& archive, const ArchiveRound& head, bool was_repl
     if (!is_marked) {
       compared_.unmarked.insert(root.key);
       if (are_welcome && ever_changed.empty()) ever_changed = TRY(archive.changed_since(0));
-      terms = {.changed = are_welcome ? &ever_changed : nullptr, .new_files_count = are_welcome};
+      terms = {.changed = are_welcome ? &ever_changed : nullptr,
+               .new_files_count = are_welcome,
+               .has_power_cut = note_.has_power_cut()};
     }
     if (!TRY(archive.find(root.key))) compared_.unarchived.insert(root.key);
     if (compared_.unarchived.contains(root.key) && !leads() && !do_changes_count()) {

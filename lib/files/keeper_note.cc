@@ -97,7 +97,10 @@ Status KeeperNote::mark(const FileTree::Root& root) const {
   unlinkat(root.opened.get(), kMarkerName, 0);
   const Descriptor file(openat(root.opened.get(), kMarkerName, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
   if (file.valid()) errno = ENOSPC;  // the cause of a short write
-  if (file.valid() && write(file.get(), text.data(), text.size()) == std::ssize(text)) return {};
+  // Without its marker after a power cut, the directory would count as a new container's.
+  if (file.valid() && write(file.get(), text.data(), text.size()) == std::ssize(text) && fsync(file.get()) == 0 &&
+      fsync(root.opened.get()) == 0)
+    return {};
   return errno_error(errno, "write " + root.path + "/" + kMarkerName);
 }
 

@@ -57,6 +57,7 @@ class KeeperNote {
 
   // An error: the directory has had another place in files.dir.
   Result<bool> is_marked(const FileTree::Root& root) const;
+  // Syncs the marker.
   Status mark(const FileTree::Root& root) const;
 
  private:

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <vector>
 
+#include "base/text_table.h"
 #include "base/types.h"
 #include "env/clock.h"
 #include "env/file.h"
@@ -48,6 +49,7 @@ class Unpacker {
       if (!place.ok()) return place.error().code() == ErrorCode::kNotFound ? Status() : place.error();
       const std::optional<FileStamp> found = TRY(place.value().stamp());
       const bool is_directory = entry.kind == FileEntry::Kind::kDirectory;
+      if (entry.kind == FileEntry::Kind::kLink && has_database(below)) return {};
       if (!found || is_database(below) || (found->is_directory() ? is_directory : how_.replaces && !is_directory))
         return {};
       const bool may_force = !found->is_directory() && !is_directory;
@@ -71,6 +73,11 @@ class Unpacker {
  private:
   Status write(const Place& place, const FileEntry& entry, bool has_database) {
     TRY(how_.progress());
+    if (entry.kind == FileEntry::Kind::kLink && has_database) {
+      unpacked.warnings.push_back(printable(place.shown()) + " was a link to " + printable(entry.content) +
+                                  ", and is a folder now, because the backup has databases below that name");
+      return {};
+    }
     if (entry.kind != FileEntry::Kind::kDirectory) {
       TRY(write_entry(archive_, entry, place, placing_, [this]() -> Result<bool> { return how_.replaces; }));
       ++unpacked.files;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "files/archive.h"
 
@@ -19,12 +20,14 @@ struct Unpacking {
 struct Unpacked {
   uint64_t files = 0;  // and links
   uint64_t size_bytes = 0;
+  std::vector<std::string> warnings;
 };
 
 // Makes `target`, an absolute path, what the archive has at `path`, and syncs it. A directory is merged with one that
 // exists. kExists comes before anything is written.
 Result<Unpacked> unpack(Archive& archive, const std::string& path, const std::string& target, const Unpacking& how);
-// All top directories, as they lie beside the databases of these names in `directory`.
+// All top directories, as they lie beside the databases of these names in `directory`. A folder that has one of the
+// databases stays, with a warning, if the archive has a link of its name.
 Result<Unpacked> unpack_all(Archive& archive, const std::string& directory, const std::set<std::string>& databases,
                             const Unpacking& how);
 

@@ -1,14 +1,11 @@
 #include "history/changed_keys.h"
 
 #include <algorithm>
-#include <cstring>
 #include <functional>
-#include <unordered_set>
+#include <utility>
 #include <vector>
 
-#include "base/text.h"
 #include "history/mistake.h"
-#include "history/upkeep.h"
 
 namespace litefs::rows {
 namespace {
@@ -49,86 +46,10 @@ class TiedKeySets {
   std::vector<int64_t> surplus_;
 };
 
-// Finds the columns that tell rows apart, from the first rows that it is given.
-class TellingColumns {
- public:
-  explicit TellingColumns(const TableLayout& table) : table_(table), seen_(table.columns().size()) {}
-
-  void add(const Row& row) {
-    if (rows_ == kSampleRowsMax) return;
-    ++rows_;
-    for (size_t i = 0; i < seen_.size(); ++i) {
-      if (!is_commonplace(row[i])) seen_[i].insert(std::hash<std::string>()(pack_row({row[i]})));
-    }
-  }
-  bool tells(size_t column, const Value& value) const {
-    return column != table_.key()[0] && !table_.columns()[column].is_generated && 2 * seen_[column].size() > rows_ &&
-           !is_commonplace(value);
-  }
-
- private:
-  static constexpr size_t kSampleRowsMax = 1000;
-
-  // NULL, nothing, or a flag.
-  static bool is_commonplace(const Value& value) {
-    return value.bytes.empty() && (value.number == 0 || value.number == 1);
-  }
-
-  const TableLayout& table_;
-  std::vector<std::unordered_set<size_t>> seen_;
-  size_t rows_ = 0;
-};
-
-// Whether one text has the other in it, in either case, as after upper(), trim() or ||.
-bool is_edit_of(const Value& before, const Value& after) {
-  if (before.bytes.empty() || after.bytes.empty()) return false;
-  std::string part = lower_case(before.bytes), whole = lower_case(after.bytes);
-  if (part.size() > whole.size()) part.swap(whole);
-  return memmem(whole.data(), whole.size(), part.data(), part.size()) != nullptr;  // find() may take quadratic time
-}
-
 }  // namespace
-
-Status ChangedKeys::find_strangers(const TableLayout& table,
-                                   const std::function<Status(const TakeVersions&)>& for_each) {
-  const auto has_both = [&](const Row& before, const Row& after) {
-    return !before.empty() && !after.empty() && before[table.key()[0]].type == Value::Type::kInteger;
-  };
-  const auto has_other_text = [](const Value& before, const Value& after) {
-    return before != after && !before.bytes.empty() && !after.bytes.empty() && !is_edit_of(before, after);
-  };
-  TellingColumns old_rows(table), new_rows(table);
-  size_t changed = 0;
-  bool has_candidates = false;
-  TRY(for_each([&](const std::string&, const Row& before, const Row& after) {
-    ++changed;
-    if (!has_both(before, after)) return Status();
-    old_rows.add(before);
-    new_rows.add(after);
-    has_candidates = has_candidates || !std::ranges::equal(before, after, std::not_fn(has_other_text));
-    return Status();
-  }));
-  if (changed < 2 || !has_candidates) return {};
-  return for_each([&](const std::string& key, const Row& before, const Row& after) {
-    size_t replaced = 0;
-    bool has_text = false;
-    for (size_t i = 0; has_both(before, after) && i < table.columns().size(); ++i) {
-      if (!old_rows.tells(i, before[i])) continue;
-      if (before[i] == after[i]) return Status();
-      if (!new_rows.tells(i, after[i]) || is_named_as_update_time(table.columns()[i]) ||
-          is_edit_of(before[i], after[i]))
-        continue;
-      ++replaced;
-      has_text = has_text || has_other_text(before[i], after[i]);
-    }
-    if (replaced >= 2 && has_text) strangers_.insert(key);
-    return Status();
-  });
-}
 
 Status ChangedKeys::read(const TableLayout& table, const std::function<Status(const TakeVersions&)>& for_each) {
   if (table.key().empty()) return {};
-  if (table.key().size() == 1) TRY(find_strangers(table, for_each));
   const bool by_rowid = table.has_hidden_rowid();
   const auto for_each_candidate = [&](const TakeVersions& take) {
     return for_each([&](const std::string& key, const Row& before, const Row& after) {

@@ -9,17 +9,12 @@
 //   3. if 1 and 2 leave both a deleted and an inserted key unexplained: then all other versions are tied. With hidden
 //      rowids, as many keys must have been deleted as inserted.
 //
-// A table may also have been filled anew, so that an id is another row's. That looks like an update. So if several rows
-// have changed, the row under an integer key is a *stranger* if it has got unrelated values in two columns that tell
-// the rows apart, one of them a text, and has kept its value in no such column. That is only a guess.
-//
 // Its memory grows with the versions that may have moved. Thread rule: one thread at a time.
 #pragma once
 
 #include <functional>
 #include <string>
 #include <unordered_map>
-#include <unordered_set>
 
 #include "rows/table_layout.h"
 
@@ -34,7 +29,6 @@ class ChangedKeys {
   Status read(const TableLayout& table, const std::function<Status(const TakeVersions&)>& for_each);
 
   bool is_tied(const std::string& key) const { return sets_.contains(key); }
-  bool is_stranger(const std::string& key) const { return strangers_.contains(key); }
   // The row, which people know as `name`, is not undone. So neither are those that are tied to it.
   void skip(const std::string& key, const std::string& name);
   // Why the row must be skipped. Empty: it need not.
@@ -43,13 +37,11 @@ class ChangedKeys {
   size_t skipped_sets() const { return skipped_.size(); }
 
  private:
-  Status find_strangers(const TableLayout& table, const std::function<Status(const TakeVersions&)>& for_each);
   size_t present_number(size_t set) const;
 
   std::unordered_map<std::string, size_t> sets_;     // by key; tied keys have the same number
   std::unordered_map<size_t, std::string> skipped_;  // the first row of each such set
   std::unordered_map<size_t, size_t> merged_;        // the numbers of sets that are now part of others
-  std::unordered_set<std::string> strangers_;        // their keys
   size_t numbers_ = 0;                               // that earlier calls of read() have used
 };
 

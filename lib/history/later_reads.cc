@@ -1,33 +1,11 @@
 #include "history/later_reads.h"
 
 #include <algorithm>
-#include <cstdlib>
-#include <functional>
 
 #include "base/text.h"
 
 namespace litefs::rows {
 namespace {
-
-// Values that an affinity or a built-in collation can make equal have the same hash.
-size_t loose_hash(const Value& value) {
-  if (value.type == Value::Type::kInteger) return std::hash<double>()(static_cast<double>(value.number));
-  if (value.type == Value::Type::kReal) return std::hash<double>()(value.as_real());
-  std::string text = lower_case(value.bytes);
-  text.erase(text.find_last_not_of(' ') + 1);
-  char* end = nullptr;
-  const double number = std::strtod(text.c_str(), &end);
-  return !text.empty() && *end == '\0' ? std::hash<double>()(number) : std::hash<std::string>()(text);
-}
-
-// Its place in a version. Empty: it is not stored.
-std::vector<size_t> places_of_column(const TableLayout& layout, const std::string& name) {
-  for (size_t i = 0; i < layout.columns().size(); ++i) {
-    if (lower_case(layout.columns()[i].name) == name) return {i};
-  }
-  if (name == "rowid" && layout.has_rowid()) return {layout.columns().size()};
-  return {};
-}
 
 bool differ_for(const Lookup& lookup, const TableLayout& layout, const Row& one, const Row& other) {
   return one.empty() || other.empty() || lookup.words.contains("*") || columns_differ(lookup.words, layout, one, other);
@@ -53,13 +31,13 @@ void LaterReads::note_wrong(const Mistake::Table& table, const std::string& key,
   for (Watched& one : watched_) {
     const Lookup& lookup = one.lookup;
     if (lookup.table != table.owner) continue;
-    const std::vector<size_t> places =
-        lookup.column.empty() ? table.layout.key() : places_of_column(table.layout, lookup.column);
+    const std::vector<size_t> places = places_of_column(table.layout, lookup.column);
     if (lookup.kind == Lookup::Kind::kReference) {
       // A key that the undo takes away altogether is found by the check of the foreign keys.
       if (wanted.empty() || live.empty()) continue;
       for (const size_t i : places) {
-        if (lookup.is_guess ? table.keys.is_stranger(key) : table.keys.is_tied(key) || wanted[i] != live[i])
+        if (lookup.is_doubt ? mistake_.may_be_other_rows(table.layout, wanted, live)
+                            : table.keys.is_tied(key) || wanted[i] != live[i])
           one.sought.insert(loose_hash(live[i]));
       }
     } else if (table.owner != table.name || differ_for(lookup, table.layout, wanted, live)) {
@@ -89,7 +67,8 @@ const Lookup* LaterReads::misled(const TableLayout& layout, const Row& before, c
     if (!one.is_endangered() || lookup.source != lower_case(layout.name()) || before == after ||
         std::ranges::none_of(mistake_.tables, is_wrong))
       continue;
-    const std::vector<size_t> places = places_of_column(layout, lookup.selector);
+    const std::vector<size_t> places =
+        lookup.selector.empty() ? std::vector<size_t>() : places_of_column(layout, lookup.selector);
     const auto finds_wrong = [&](const Row& row) {
       if (row.empty()) return false;
       if (one.is_always_wrong || places.empty()) return true;
@@ -99,7 +78,7 @@ const Lookup* LaterReads::misled(const TableLayout& layout, const Row& before, c
         lookup.kind == Lookup::Kind::kReference
             ? !places.empty() && finds_wrong(after) && (before.empty() || before[places[0]] != after[places[0]])
             : may_have_run(lookup, layout, before, after) && (finds_wrong(before) || finds_wrong(after));
-    if (is_misled && (!found || found->kind == Lookup::Kind::kOther || found->is_guess)) found = &lookup;
+    if (is_misled && (!found || found->kind == Lookup::Kind::kOther || found->is_doubt)) found = &lookup;
   }
   return found;
 }

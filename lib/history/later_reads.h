@@ -1,7 +1,7 @@
 // Finds the later writes that have relied on wrong rows (lookups.h), and so would be wrong after an undo:
 //
 // - A trigger has read a wrong row, or has missed a deleted one.
-// - A row has begun to refer to a key that the undo gives back to another row.
+// - A row has begun to refer to a key that the undo gives back to another row, or to one that may be another.
 //
 // Its memory grows with the wrong rows that can be looked up. Thread rule: one thread at a time.
 #pragma once
@@ -27,7 +27,7 @@ class LaterReads {
   // The lookups that can find a wrong row, for writes to this table.
   std::vector<const Lookup*> endangered(const std::string& source) const;
   // The lookup that has misled a write, of which these are the wanted versions. Null: none. If there are several, one
-  // of the kind kOther or a guess comes last.
+  // of the kind kOther or a doubt comes last.
   const Lookup* misled(const TableLayout& layout, const Row& before, const Row& after) const;
 
  private:

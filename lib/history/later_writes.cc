@@ -59,6 +59,7 @@ void LaterWrites::begin(TxId txid, bool is_mistake, bool may_renumber) {
   // A mistake's rows go straight into an empty group, if their table has no wrong ones yet.
   for (auto& [name, table] : mistake_.tables) {
     if (is_mistake && table.wrong_rows == 0) table.group = ++mistake_.last_group;
+    if (is_mistake && !table.is_reshaped) table.dropped_columns.clear();
   }
 }
 
@@ -151,7 +152,7 @@ Result<LaterWrites::Write> LaterWrites::write_of(Mistake::Table& table, const st
   if (!write.was_wrong) write.wanted = write.before;
   write.is_by_column = before && after && !write.wanted.empty() && before->back() == after->back() &&
                        (!may_renumber_ || has_key(table.layout, *before)) &&
-                       !(write.was_wrong && (table.keys.is_tied(key) || table.keys.is_stranger(key)));
+                       !(write.was_wrong && table.keys.is_tied(key));
   write.moved = write.is_by_column ? write.wanted : write.after;
   for (size_t i = 0; write.is_by_column && i < table.layout.columns().size(); ++i) {
     if (write.before[i] != write.after[i] && !follow_sum(table, i, write)) write.moved[i] = write.after[i];
@@ -162,12 +163,7 @@ Result<LaterWrites::Write> LaterWrites::write_of(Mistake::Table& table, const st
 }
 
 const Upkeep* LaterWrites::keeper_of(const Mistake::Table& table, size_t column) const {
-  const Upkeep* found = nullptr;
-  for (const Upkeep& one : mistake_.upkeep) {
-    if (one.keeps(table.name, table.layout.columns()[column]) && (!found || one.kind != Upkeep::Kind::kSum))
-      found = &one;
-  }
-  return found;
+  return mistake_.keeper_of(table.name, table.layout.columns()[column]);
 }
 
 // Of all sources of a sum.
@@ -233,10 +229,11 @@ void LaterWrites::check_lookups(const TableLayout& layout, const Write& write) {
       lookup->kind == Lookup::Kind::kUpdate ? lookup->target + ", which is kept from " + lookup->table : "";
   if (lookup->kind == Lookup::Kind::kReference) {
     why = " has set its " + lookup->selector + " to a key of " + lookup->table + " that may have been another row's";
-    spoils = lookup->is_guess ? "" : "a foreign key";
+    spoils = "a foreign key";
   }
   const Row& row = write.after.empty() ? write.before : write.after;
-  mistake_.found.add({layout.name(), key_text(layout, rowid_of(row), row), name_ + why}, spoils);
+  const UndoOutcome::Conflict found{layout.name(), key_text(layout, rowid_of(row), row), name_ + why};
+  lookup->is_doubt ? mistake_.found.add_doubt(found) : mistake_.found.add(found, spoils);
 }
 
 bool LaterWrites::has_wrong_rows(const std::string& table) const {
@@ -266,6 +263,12 @@ Status LaterWrites::apply(Mistake::Table& table, const std::string& key, Write w
   const uint64_t conflicts = found.conflict_count;
   if (!is_mistake_ && write.is_by_column) {
     check_columns(table, write);
+    // The later values would go to the old row.
+    if (conflicts == found.conflict_count && write.moved != write.wanted &&
+        mistake_.may_be_other_rows(table.layout, write.wanted, write.before)) {
+      found.add_doubt({table.layout.name(), key_text(table.layout, rowid_of(version), version),
+                       name_ + " has written it, and it may be another row since the mistake"});
+    }
   } else if (!is_mistake_) {
     // A wrong row that seems deleted may live on under another rowid.
     const bool is_renumbered = write.after.empty() && renumbered_.contains(table.name);

@@ -2,7 +2,8 @@
 // could not do that: a new row may have got a freed id, and a later write may have set the mistake's value on purpose.
 //
 // - A written column gets the later value. If the column was wrong, that is a conflict, as the value may have been
-//   computed from the wrong one. The time of a row's last update is no conflict.
+//   computed from the wrong one. The time of a row's last update is an exception.
+// - Any other write that changes a wrong row is a doubt, if that may be another row.
 // - A sum that triggers keep (upkeep.h) moves by as much as the transaction has moved it. It stays if the transaction
 //   has only given rows their wanted values, as an earlier undo does.
 // - A wrong row that is deleted, replaced, or tied to others (changed_keys.h) is a conflict, unless it is right then.

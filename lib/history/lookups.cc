@@ -138,7 +138,7 @@ std::vector<Lookup> lookups_of(const Schema& schema) {
                      .selector = lower_case(layout.value()->columns()[key.column].name),
                      .column = key.parent_column});
       all.push_back(all.back());
-      all.back().is_guess = true;
+      all.back().is_doubt = true;
     }
   }
   return all;

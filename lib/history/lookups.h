@@ -28,7 +28,7 @@ struct Lookup {
   std::set<std::string> words{};  // has the columns of both tables that matter, or "*"
   std::string selector{};         // the source's column whose value is sought. Empty: any row may be read
   std::string column{};           // in which it is sought. Empty: in the primary key
-  bool is_guess = false;          // a foreign key that looks only for strangers (changed_keys.h)
+  bool is_doubt = false;          // a foreign key that looks for rows that may be other ones (mistake.h)
 
   bool operator==(const Lookup&) const = default;
 };

@@ -1,6 +1,8 @@
 #include "history/mistake.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <functional>
 
 #include "base/text.h"
 #include "history/past_walk.h"
@@ -43,6 +45,25 @@ Result<Row> version_in(const TableLayout& other, const TableLayout& table, const
     version[i] = at < own.size() ? row[at] : TRY(other.default_of(i));
   }
   return version;
+}
+
+size_t loose_hash(const Value& value) {
+  if (value.type == Value::Type::kInteger) return std::hash<double>()(static_cast<double>(value.number));
+  if (value.type == Value::Type::kReal) return std::hash<double>()(value.as_real());
+  std::string text = lower_case(value.bytes);
+  text.erase(text.find_last_not_of(' ') + 1);
+  char* end = nullptr;
+  const double number = std::strtod(text.c_str(), &end);
+  return !text.empty() && *end == '\0' ? std::hash<double>()(number) : std::hash<std::string>()(text);
+}
+
+std::vector<size_t> places_of_column(const TableLayout& layout, const std::string& name) {
+  if (name.empty()) return layout.key();
+  for (size_t i = 0; i < layout.columns().size(); ++i) {
+    if (lower_case(layout.columns()[i].name) == name) return {i};
+  }
+  if (name == "rowid" && layout.has_rowid()) return {layout.columns().size()};
+  return {};
 }
 
 bool Mistake::Table::are_same(const Row& one, const Row& other) const {
@@ -92,6 +113,43 @@ std::string Mistake::obstacle(const Table& table, const std::string& key, const 
            short_txid(freed->second.taken_by);
   }
   return table.keys.obstacle(key);
+}
+
+bool Mistake::may_be_other_rows(const TableLayout& layout, const Row& one, const Row& other) const {
+  const std::string name = lower_case(layout.name());
+  const auto table = tables.find(name);
+  for (size_t i = 0; i < layout.columns().size(); ++i) {
+    const Column& column = layout.columns()[i];
+    if (one[i] == other[i] || column.is_generated) continue;
+    const Upkeep* const keeper = keeper_of(name, column);
+    const bool is_dropped = table != tables.end() && table->second.dropped_columns.contains(column.name);
+    if (!is_dropped && !(keeper && keeper->kind == Upkeep::Kind::kSum)) return true;
+  }
+  return false;
+}
+
+const Upkeep* Mistake::keeper_of(const std::string& table, const Column& column) const {
+  const Upkeep* found = nullptr;
+  for (const Upkeep& one : upkeep) {
+    if (one.keeps(table, column) && (!found || one.kind != Upkeep::Kind::kSum)) found = &one;
+  }
+  return found;
+}
+
+void Mistake::check_parents(const Table& table, const Row& wanted, const Row& live, UndoOutcome& outcome) const {
+  for (const ForeignKey& foreign : table.layout.foreign_keys()) {
+    const auto parent = parents.find(foreign.parent);
+    if (wanted.empty() || parent == parents.end()) continue;
+    const Value& id = wanted[foreign.column];
+    const auto written = parent->second.written.find(foreign.parent_column);
+    if (id.is_null() || (!live.empty() && live[foreign.column] == id) || written == parent->second.written.end())
+      continue;
+    const auto writer = written->second.find(loose_hash(id));
+    if (writer == written->second.end()) continue;
+    return outcome.add_doubt(
+        {table.layout.name(), key_text(table.layout, rowid_of(wanted), wanted),
+         "its parent in " + foreign.parent + " may be another row since transaction " + short_txid(writer->second)});
+  }
 }
 
 void Mistake::skip(Table& table, const Row& wanted, const Row& live, const std::string& why, UndoOutcome& outcome) {

@@ -2,7 +2,13 @@
 // and the *wanted* one, which the row would have if only the other transactions had run. mistake_reader.h fills it.
 //
 // Rows are paired by their declared primary key, as VACUUM and REPLACE give a row another rowid. Only a row without
-// such a key goes by its rowid. Names that index a map or set are in lower case. Thread rule: one thread at a time.
+// such a key goes by its rowid.
+//
+// Pages do not show whether a transaction has updated a row, or has put another row under its key. So a changed row
+// *may be another row*, and whatever relies on its being the same one is a *doubt*: a conflict that is skipped by
+// taking it for the same row.
+//
+// Names that index a map or set are in lower case. Thread rule: one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +31,10 @@ bool has_key(const TableLayout& table, const Row& version);
 std::string key_of_version(const TableLayout& table, const Row& version);
 // The row as a version of the other table, whose columns are found by name. Those that it lacks get their defaults.
 Result<Row> version_in(const TableLayout& other, const TableLayout& table, const Row& row, int64_t rowid);
+// Values that an affinity or a built-in collation can make equal have the same hash.
+size_t loose_hash(const Value& value);
+// Its place in a version; for an empty name, the places of the primary key. Empty: it is not stored.
+std::vector<size_t> places_of_column(const TableLayout& layout, const std::string& name);
 
 struct UndoOutcome {
   static constexpr size_t kConflictsListedMax = 100'000;
@@ -49,11 +59,16 @@ struct UndoOutcome {
   std::string unskippable{};                   // what skipping the conflicts would leave wrong; empty: nothing
   bool is_refused = false;                     // because of conflicts
   bool is_committed = false;
+  bool has_doubts = false;
 
   // `spoils` is as `unskippable`.
   void add(Conflict conflict, const std::string& spoils = "") {
     if (++conflict_count <= kConflictsListedMax) conflicts.push_back(std::move(conflict));
     if (unskippable.empty()) unskippable = spoils;
+  }
+  void add_doubt(Conflict conflict) {
+    has_doubts = true;
+    add(std::move(conflict));
   }
 };
 
@@ -69,11 +84,12 @@ struct Mistake {
     TableLayout layout;  // the wanted one
     Kind kind = Kind::kStored;
     std::string name{};
-    std::string owner{};                     // its virtual table, or else `name`
-    int64_t group = 0;                       // in `versions`
-    bool keeps_rowids = false;               // its hidden rowids matter to a virtual table
-    bool is_reshaped = false;                // it is dropped, or lacks columns
-    std::vector<SchemaObject> dependents{};  // the indexes and triggers that went with that
+    std::string owner{};                      // its virtual table, or else `name`
+    int64_t group = 0;                        // in `versions`
+    bool keeps_rowids = false;                // its hidden rowids matter to a virtual table
+    bool is_reshaped = false;                 // it is dropped, or lacks columns
+    std::vector<SchemaObject> dependents{};   // the indexes and triggers that went with that
+    std::set<std::string> dropped_columns{};  // as the layout spells them
     uint64_t wrong_rows = 0;
     ChangedKeys keys{};
     std::string miscomputed{};  // why only the application's SQLite may write it (computed_values.h). Empty: any may
@@ -90,6 +106,9 @@ struct Mistake {
   struct Parent {
     std::string key_name;
     std::unordered_map<int64_t, FreedId> freed;
+    // By a column that foreign keys name, then by loose_hash(): the last transaction that stays, and after which the
+    // row with that value may be another one.
+    std::map<std::string, std::unordered_map<size_t, TxId>> written;
   };
 
   std::map<std::string, Table> tables{};
@@ -110,6 +129,13 @@ struct Mistake {
   Result<std::pair<Row, Row>> find(const Table& table, const std::string& key);
   // Why a wrong row cannot be undone, though no later transaction has written it. Empty: it can.
   std::string obstacle(const Table& table, const std::string& key, const Row& wanted, const Row& live) const;
+  // Of two versions under one key. False: they differ only in generated or dropped columns, and in sums that triggers
+  // keep.
+  bool may_be_other_rows(const TableLayout& layout, const Row& one, const Row& other) const;
+  // What keeps the column up to date. It is a sum only if nothing else does. Null: nothing.
+  const Upkeep* keeper_of(const std::string& table, const Column& column) const;
+  // Notes a doubt if the undo makes the row refer to a parent that may be another row by now.
+  void check_parents(const Table& table, const Row& wanted, const Row& live, UndoOutcome& outcome) const;
   // Notes a conflict for which the whole row stays as it is.
   void skip(Table& table, const Row& wanted, const Row& live, const std::string& why, UndoOutcome& outcome);
 };

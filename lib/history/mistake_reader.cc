@@ -118,6 +118,9 @@ Status MistakeReader::learn(const Schema& schema) {
       if (words[i - 1] == "references") mistake_.parents[words[i]];
     }
   }
+  for (const Lookup& one : lookups_of(schema)) {
+    if (one.is_doubt) mistake_.parents[one.table].written[one.column];
+  }
   return {};
 }
 
@@ -171,6 +174,10 @@ Status MistakeReader::take_table(const TableChange& change) {
     if (is_dropped) add_table(layout).is_reshaped = true;
     const bool has_lost_columns = table && table->is_reshaped && has_columns_of(table->layout, layout) &&
                                   layout.columns().size() < table->layout.columns().size();
+    for (size_t i = 0; has_lost_columns && i < table->layout.columns().size(); ++i) {
+      const Column& column = table->layout.columns()[i];
+      if (lacks_column(layout, column)) table->dropped_columns.insert(column.name);
+    }
     return is_dropped || has_lost_columns ? Status()
                                           : refuse_change_of(*decoder_.schema()->find("table", layout.name()));
   }
@@ -268,22 +275,35 @@ void MistakeReader::note_sequence(const RowChange& change) {
   mistake_.raise_sequence(*before);
 }
 
-// SQLite gives out only rowids again by itself. A row that returns as it was, as after an undo, is the same parent.
 void MistakeReader::note_parent(const RowChange& change) {
   const TableLayout& table = change.table;
-  if (!table.has_rowid() || table.has_hidden_rowid() || (change.before && change.after)) return;
   const auto parent = mistake_.parents.find(lower_case(table.name()));
   if (parent == mistake_.parents.end()) return;
-  parent->second.key_name = lower_case(table.columns()[table.key()[0]].name);
-  const auto freed = parent->second.freed.find(change.rowid);
+  const bool has_id = table.has_rowid() && !table.has_hidden_rowid();
+  if (has_id && !(change.before && change.after)) note_freed_id(parent->second, change);
+  if (!change.after || (is_mistake_ && is_chosen(table.name()))) return;
+  if (change.before && !mistake_.may_be_other_rows(table, *change.before, *change.after)) return;
+  for (auto& [column, written] : parent->second.written) {
+    for (const size_t i : places_of_column(table, column)) {
+      const bool is_new_id = !change.before && has_id && i == table.key()[0];
+      if (!is_new_id && i < change.after->size()) written[loose_hash((*change.after)[i])] = txid_;
+    }
+  }
+}
+
+// SQLite gives out only rowids again by itself. A row that returns as it was, as after an undo, is the same parent.
+void MistakeReader::note_freed_id(Mistake::Parent& parent, const RowChange& change) {
+  const TableLayout& table = change.table;
+  parent.key_name = lower_case(table.columns()[table.key()[0]].name);
+  const auto freed = parent.freed.find(change.rowid);
   const auto hash_of = [](Row row, size_t columns) {
     row.resize(columns);
     return std::hash<std::string>()(pack_row(row));
   };
   if (change.before) {
-    parent->second.freed.emplace(
-        change.rowid, Mistake::FreedId{change.before->size(), hash_of(*change.before, change.before->size())});
-  } else if (freed != parent->second.freed.end()) {
+    parent.freed.emplace(change.rowid,
+                         Mistake::FreedId{change.before->size(), hash_of(*change.before, change.before->size())});
+  } else if (freed != parent.freed.end()) {
     const bool is_same = (is_mistake_ && is_chosen(table.name())) ||
                          hash_of(*change.after, freed->second.columns) == freed->second.row_hash;
     freed->second.taken_by = is_same ? TxId() : txid_;
@@ -312,8 +332,10 @@ Status MistakeReader::end_mistake(const PageChange& change) {
   for (const std::string& table : changed_) {
     for (const Lookup* one : reads_.endangered(table)) {
       if (one->kind != Lookup::Kind::kReference || is_chosen(table)) continue;
-      return Error(ErrorCode::kUnsupported, "-table must name " + table + " too, as it refers to keys of " +
-                                                one->table + " that may have been other rows'");
+      const std::string why = "it refers to keys of " + one->table + " that may have been other rows'";
+      if (!one->is_doubt)
+        return Error(ErrorCode::kUnsupported, ("-table must name " + table).append(" too, as ").append(why));
+      mistake_.found.add_doubt({table, "", "-table leaves out its changes, and " + why});
     }
   }
   return {};

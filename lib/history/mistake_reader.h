@@ -1,7 +1,7 @@
 // Reads the transactions that are to be undone, and all later ones, from the backup into a Mistake. Each range of the
 // former counts with its net effect. later_writes.h has the rules for rows; this has those for the schema.
 //
-// Its memory grows with the deletions in tables that foreign keys refer to. Thread rule: one thread at a time.
+// Its memory grows with the changes in tables that foreign keys refer to. Thread rule: one thread at a time.
 #pragma once
 
 #include <map>
@@ -47,6 +47,7 @@ class MistakeReader {
   Status check_indexes(const Pages& state, const std::string& name);
   void note_sequence(const RowChange& change);
   void note_parent(const RowChange& change);
+  void note_freed_id(Mistake::Parent& parent, const RowChange& change);
   Status end_mistake(const PageChange& change);
   Status check_mistaken_schema();
   Status survey(const PageChange& change);

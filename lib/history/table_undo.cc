@@ -68,7 +68,8 @@ class TableUndo {
   bool is_skipped(const std::string& key, const Row& wanted, const Row& live) {
     const auto blocked = blocked_.find(key);
     const std::string why = blocked != blocked_.end() ? blocked->second : mistake_.obstacle(table_, key, wanted, live);
-    if (!why.empty()) mistake_.skip(table_, wanted, live, why, outcome_);
+    why.empty() ? mistake_.check_parents(table_, wanted, live, outcome_)
+                : mistake_.skip(table_, wanted, live, why, outcome_);
     return !why.empty();
   }
 

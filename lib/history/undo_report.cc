@@ -43,9 +43,13 @@ std::string UndoReport::text() const {
   out += outcome.conflict_count == 0 ? "no conflicts" : counted(outcome.conflict_count, "conflict");
   if (outcome.conflict_count > kConflictsShownMax) out += ", which -json lists";
   if (outcome.is_refused) {
+    const char* const doubts =
+        outcome.has_doubts ? "An updated row looks like another row that has got its key. -skip-conflicts takes it "
+                             "for the same row, so check that first with 'litefs diff'\n"
+                           : "";
     return out + "; nothing was changed. " +
            (outcome.unskippable.empty()
-                ? "-skip-conflicts keeps these later writes, and undoes the rest\n"
+                ? "-skip-conflicts keeps these later writes, and undoes the rest\n" + std::string(doubts)
                 : printable("Skipping them would spoil " + outcome.unskippable) +
                       ". Undo the later transactions with it, or write the old rows, which 'litefs diff' shows, "
                       "through the application\n");

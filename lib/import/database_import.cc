@@ -35,10 +35,15 @@ Status check_source_has_no_checksums(SourceDatabase& source) {
   return checked.ok() ? checked : bad_import(ErrorCode::kInvalid, checked.error().message());
 }
 
+Status keep_present(ReplacedState& present, const ImportOptions& options) {
+  return options.stay ? present.keep(*options.stay, *system_clock(), *system_random()) : Status();
+}
+
 class DatabaseImport {
  public:
-  DatabaseImport(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options)
-      : destination_(destination), source_(source), options_(options), path_(destination.path()) {}
+  DatabaseImport(ImportDestination& destination, SourceDatabase& source, const ImportOptions& options,
+                 ReplacedState& present)
+      : destination_(destination), source_(source), options_(options), present_(present), path_(destination.path()) {}
 
   // `succeed` is given if the database takes the place of a deleted one. It is called before any content is written.
   Result<std::string> run(const std::function<void()>& succeed) {
@@ -137,7 +142,7 @@ class DatabaseImport {
   Status copy() {
     sqlite3_backup* raw = sqlite3_backup_init(connection_->handle(), "main", source_.connection().handle(), "main");
     if (!raw) return connection_->error(sqlite3_errcode(connection_->handle()));
-    Status copied = options_.before_change ? lock_and_tell(raw) : Status();
+    Status copied = lock_and_keep(raw);
     const int pages = std::max(1, kStepBytes / static_cast<int>(source_.page_size()));
     bool more = true;
     while (copied.ok() && more) {
@@ -157,12 +162,13 @@ class DatabaseImport {
   }
 
   // A step of no pages takes the destination's write lock, and keeps it until the backup ends.
-  Status lock_and_tell(sqlite3_backup* backup) {
+  Status lock_and_keep(sqlite3_backup* backup) {
     TRY(until_free([&] {
       const int code = sqlite3_backup_step(backup, 0);
       return code == SQLITE_OK ? Status() : Status(backup_error(code));
     }));
-    return options_.before_change();
+    TRY(options_.before_change());
+    return keep_present(present_, options_);
   }
 
   // The backup's own code: the connections' may be of another call.
@@ -180,6 +186,7 @@ class DatabaseImport {
     if (error.code() == ErrorCode::kCancelled || error.code() == ErrorCode::kNoSpace ||
         error.code() == ErrorCode::kDiverged) {
       text += "; '" + options_.name + "' is as it was";
+      static_cast<void>(present_.discard().ok());  // a copy that stays is listed, and does no harm
     } else if (error.code() != ErrorCode::kBusy) {
       // SQLite reports an I/O error also where the node died with the commit on its way.
       text +=
@@ -207,6 +214,7 @@ class DatabaseImport {
   ImportDestination& destination_;
   SourceDatabase& source_;
   const ImportOptions& options_;
+  ReplacedState& present_;
   const std::string path_;
   std::unique_ptr<SqliteConnection> connection_;
   bool is_refused_ = false;  // by the node, and not by SQLite
@@ -251,19 +259,28 @@ Result<std::string> import_into(const ImportTarget& target, SourceDatabase& sour
   const Result<FileInfo> former = target.files.info(database_path(target.data_dir, options.name));
   const auto attempt = [&](bool is_successor) -> Result<std::string> {
     const std::unique_ptr<ImportDestination> destination = TRY(target.reach());
+    ReplacedState present(target.files, target.data_dir, options.name);
     const std::function<void()> succeed = [&] {
       if (!former.ok()) return;
       const Permissions had = former.value().permissions();
       const Status set = target.files.set_owner(destination->path(), had.uid, had.gid, had.mode);
       if (!set.ok()) options.warn("'" + options.name + "' lacks its former owner or mode: " + set.error().message());
     };
-    return DatabaseImport(*destination, source, options).run(is_successor ? succeed : nullptr);
+    std::string position =
+        TRY(DatabaseImport(*destination, source, options, present).run(is_successor ? succeed : nullptr));
+    const Status removed = options.stay ? present.remove_outdated(*system_clock()) : Status();
+    if (!removed.ok()) options.warn("outdated copies of '" + options.name + "' remain: " + removed.error().message());
+    return position;
   };
   Result<std::string> position = attempt(false);
   if (position.ok() || !import_replaces(position.error())) return position;
-  if (const Status removed = target.remove(); !removed.ok()) {
-    return removed.error().with_context(position.error().message());
-  }
+  // The node deletes no database that a process has open, as a ReplacedState has.
+  Status removed = [&] {
+    ReplacedState broken(target.files, target.data_dir, options.name);
+    return keep_present(broken, options);
+  }();
+  if (removed.ok()) removed = target.remove();
+  if (!removed.ok()) return removed.error().with_context(position.error().message());
   position = attempt(true);
   if (position.ok()) return position;
   return position.error().with_context("'" + options.name + "' could not be opened, and was deleted for this import");

@@ -10,6 +10,9 @@
 //   no NAME                        it is made, in the file's journal mode
 //   NAME cannot be opened          it is deleted, which needs it closed, and made anew in WAL mode: two transactions
 //
+// The state that is replaced is kept first, under the write lock (db/kept/replaced_state.h). If that fails, so does the
+// import.
+//
 // Who is in the way longer than `wait` is named in the error. The schema's version is raised, so
 // that connections forget the schema they know. On every error NAME is as it was, unless it was deleted; one that did
 // not exist may be left as an empty file, which SQLite takes for an empty database and no replica sees; one that had to
@@ -20,8 +23,10 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
+#include "db/kept/replaced_state.h"
 #include "env/file.h"
 #include "import/source_database.h"
 
@@ -52,8 +57,10 @@ struct ImportOptions {
   // Whether the node still takes the import. It is asked again and again while a lock is waited for.
   std::function<Status()> ask_node{};
   std::function<void(uint64_t copied_bytes)> progress = [](uint64_t) {};
-  // If set, it is called under the database's write lock, before any page changes. Its error ends the import.
-  std::function<Status()> before_change{};
+  // Of the state that is replaced. Nothing: the caller has another way back, so it is not kept.
+  std::optional<ReplacedState::Stay> stay = ReplacedState::Stay::kForADay;
+  // Is called under the database's write lock, before any page changes. Its error ends the import.
+  std::function<Status()> before_change = [] { return Status(); };
   // Is told what has failed after the commit.
   std::function<void(const std::string&)> warn{};
 };

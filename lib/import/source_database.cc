@@ -13,6 +13,14 @@
 namespace litefs {
 namespace {
 
+// A check may compute values of this size, beyond a multiple of the file's: text that is quoted for JSON grows sixfold.
+constexpr uint64_t kCheckValueBytes = 1 << 20;
+constexpr uint64_t kCheckValueGrowthMax = 8;
+// Likewise for its heap, which holds a few values at once.
+constexpr uint64_t kCheckHeapBytes = 256 << 20;
+constexpr uint64_t kCheckHeapValuesMax = 4;
+constexpr uint64_t kSqliteValueBytesMax = 1'000'000'000;
+
 bool is_about_content(const Error& error) {
   return error.code() == ErrorCode::kCorrupt || error.cause() == ErrorCause::kSqlError;
 }
@@ -85,7 +93,6 @@ Result<std::string> SourceDatabase::check(bool excuses_keys) {
       obstacle = sqlite3_errmsg(connection_->handle());
     } else if (excuses_keys && found.ok() && are_about_computed_keys(found.value())) {
       obstacle = found.value().front() + ", whose keys the application may compute or compare in another way";
-      has_doubtful_index_ = true;
     } else {
       TRY(judge(found));
       return std::string();
@@ -132,6 +139,10 @@ Status SourceDatabase::check_trees() {
 Status SourceDatabase::judge(const Findings& findings) const {
   if (!findings.ok()) {
     const Error& why = findings.error();
+    if (const int code = sqlite3_errcode(connection_->handle()); code == SQLITE_TOOBIG || code == SQLITE_NOMEM) {
+      return bad_import(ErrorCode::kInvalid, shown_name_ + " cannot be checked: one of its indexes, constraints or " +
+                                                 "generated columns needs more memory than a check may take");
+    }
     if (why.code() != ErrorCode::kCorrupt) return why.with_context(shown_name_ + " cannot be checked");
     return bad_import(why.code(), shown_name_ + " is damaged: " + why.message());
   }
@@ -143,9 +154,16 @@ Status SourceDatabase::judge(const Findings& findings) const {
                     shown_name_ + " is damaged: " + first + (found.size() > 1 ? ", and more" : ""));
 }
 
+int64_t SourceDatabase::check_heap_bytes_max() const {
+  return static_cast<int64_t>(kCheckHeapBytes + kCheckHeapValuesMax * std::min(size_bytes(), kSqliteValueBytesMax));
+}
+
 // The check of a large file takes minutes, and SQLite may have no progress handler. So another thread runs it.
 Result<std::string> SourceDatabase::check_while(const std::function<Status()>& go_on, bool excuses_keys) {
   constexpr std::chrono::milliseconds kLookEvery{50};
+  const uint64_t value_bytes_max = kCheckValueBytes + kCheckValueGrowthMax * size_bytes();
+  sqlite3_limit(connection_->handle(), SQLITE_LIMIT_LENGTH,
+                static_cast<int>(std::min(value_bytes_max, kSqliteValueBytesMax)));
   Status asked;
   std::future<Result<std::string>> checked = [&] {
     const QuietSignals quiet;

@@ -26,11 +26,13 @@ class SourceDatabase {
   // functions, it checks the b-trees that this SQLite can find, and answers a warning. Empty: all is checked.
   // `excuses_keys`: the same holds for wrong keys in indexes with an expression or a collation.
   Result<std::string> check(bool excuses_keys = false);
-  // The same, until `go_on` fails. That is asked several times a second.
+  // The same, until `go_on` fails. That is asked several times a second, and the check then ends with its present row.
+  // The file's indexes and constraints may have any expression. So it is kInvalid if one of them computes a value that
+  // is far larger than the file, or if SQLite runs out of memory.
   Result<std::string> check_while(const std::function<Status()>& go_on, bool excuses_keys = false);
 
-  // After check(): whether it has passed over something that may be damage.
-  bool may_be_damaged() const { return !schema_complaint_.empty() || has_doubtful_index_; }
+  // What a process that can limit its SQLite's heap allows for a check.
+  int64_t check_heap_bytes_max() const;
   SqliteConnection& connection() { return *connection_; }
   uint32_t page_size() const { return page_size_; }
   uint64_t size_bytes() const { return size_pages_ * page_size_; }
@@ -48,7 +50,6 @@ class SourceDatabase {
   const std::unique_ptr<SqliteConnection> connection_;
   const std::string shown_name_;
   std::string schema_complaint_;  // of SqliteConnection::load_schema()
-  bool has_doubtful_index_ = false;
   uint32_t page_size_ = 0;
   uint64_t size_pages_ = 0;
   bool is_wal_ = false;

@@ -63,6 +63,8 @@ struct LeaseState {
   Epoch epoch{};                      // of the last acquisition
   LeaseNote note{};
   NodeId acquired_by{};  // in `epoch`, also after a release; 0: not known
+  // What data from before the first note has left beside the lease, or why that is unknown; for people. Empty: nothing.
+  std::string trace{};
 
   bool operator==(const LeaseState&) const = default;
 };
@@ -175,6 +177,7 @@ struct LeaseEnvironment {
   Log log;
   std::string data_dir;
   LeasePeer self;
+  Epoch granted_elsewhere{};  // the node has its epochs up to this one from a lease in another place
 };
 
 }  // namespace litefs

@@ -12,6 +12,8 @@ constexpr std::chrono::milliseconds kReleasedPause{20};
 constexpr int64_t kDeadMountFilesMaxNs = 1'000'000'000;
 // In the log of a start. After a kill all databases that were open may wait for a moment.
 constexpr size_t kWaitingNamedMax = 10;
+// So few plain files start open, because only an open database is checkpointed at a program's last close.
+constexpr size_t kOpenedAtStartMax = 16;
 // A start may read the whole database before it finds the disk full. The pause is so many times as long as that took.
 constexpr int64_t kFullDiskPauseFactor = 4;
 constexpr const char* kWaitsForSpace = "it waits for free space";
@@ -21,7 +23,8 @@ constexpr const char* kWaitsForSpace = "it waits for free space";
 void DatabaseStarter::start_all() {
   const std::vector<std::shared_ptr<Database>> all = parts_.store.all();
   // Recoveries follow one after the other, as databases may share a transaction. What fails here fails there again.
-  const bool evicts = parts_.options.program.serve.is_on || (!parts_.options.fuse_dir.empty() && !live_);
+  const bool evicts =
+      parts_.options.program.serve.is_on ? all.size() > kOpenedAtStartMax : !parts_.options.fuse_dir.empty() && !live_;
   share_out(parts_.env.runtime, evicts ? all.size() : 0,
             [&](size_t i) { all[i]->sharing().start_evicted(parts_.databases.epoch()); });
   size_t waiting = 0;

@@ -16,6 +16,7 @@
 #include "node/cluster/read_replica.h"
 #include "node/cluster/start_checks.h"
 #include "node/cluster/start_role.h"
+#include "node/cluster/stored_settings.h"
 #include "node/core/backup_control.h"
 #include "node/core/data_formats.h"
 #include "node/core/deferred_jobs.h"
@@ -176,8 +177,9 @@ Result<std::unique_ptr<Node>> Node::create(const NodeEnvironment& environment, c
   Options now;
   TRY(reserve.lend(
       [&]() -> Status {
+        TRY(check_settings_for_start(environment, options, *node_file));
         now = TRY(with_start_role(environment, options, *node_file));
-        return {};
+        return store_settings(environment.files, options);
       },
       false));
   // A socket there tells the next node of an application that processes have databases open without a mount
@@ -271,6 +273,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   primary.url = "http://" + options_.primary.text();
   primary.candidate = was_primary_;
   primary.durability = durability_to_tell(options_);
+  primary.lease_digest = lease_digest(options_);
   if (!options_.lease.elects()) primary.primary_url = primary.url;
   primary.turn = [this](const NodeIdentity& replica, wire::Turn said) {
     forwarding_->heard_from_replica(replica, std::move(said));

@@ -288,7 +288,12 @@ bool OutputGate::is_clear(Stamp since, const std::string& name) {
   if ((keeper && !keeper->is_stored()) || !front_end || !front_end->is_caught_up()) return false;
   const auto open = is_for_all ? parts_.store.open_ones() : std::vector{parts_.store.find(name)};
   const auto is_drained = [](const std::shared_ptr<Database>& one) { return one && one->wal().is_drained(); };
-  if (open.size() > kClearDatabasesMax || !std::ranges::all_of(open, is_drained)) return false;
+  if (open.size() > kClearDatabasesMax) return false;
+  if (!std::ranges::all_of(open, is_drained)) {
+    // The following responses need the same round, and are spared these system calls.
+    if (is_for_all) all_readable_until_ns_ = 0;
+    return false;
+  }
   MutexLock lock(mutex_);
   const Stamp now = stamp_locked();
   return since.is_primary && now.is_primary && since.terms == now.terms && listed_term_ == terms_ && is_confirmed() &&

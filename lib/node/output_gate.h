@@ -104,6 +104,7 @@ class OutputGate final : private NodeWatcher {
   UnreadableFiles unreadable_{parts_.env.files, parts_.store, databases_dir(parts_.options.data_dir) + "/",
                               parts_.options.program.serve.is_on};  // for the rounds about all databases
   // By Clock::monotonic_ns(). Until then is_clear() may go by the last round, which could read all databases.
+  // 0 also after is_clear() has found a database busy or not drained.
   std::atomic<int64_t> all_readable_until_ns_{0};
 
   Mutex removals_mutex_;  // before a database's mutexes. A caller must not overtake one that has taken `changed_`

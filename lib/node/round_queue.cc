@@ -10,7 +10,7 @@ namespace {
 
 // The pause between two rounds: so much for each further response that waits.
 constexpr std::chrono::microseconds kPauseForEachWait{150};
-constexpr std::chrono::microseconds kRoundPauseMax{2000};
+constexpr std::chrono::microseconds kRoundPauseMax{500};
 // The same while the application is the bottleneck.
 constexpr std::chrono::microseconds kBusyPauseForEachWait{1000};
 constexpr std::chrono::microseconds kBusyPauseMax{5000};

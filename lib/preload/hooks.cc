@@ -413,7 +413,10 @@ bool may_replace(int directory, const char* path) {
   const KeptErrno kept;
   if (PathText index; !path || syscall(SYS_faccessat, directory, index.add(path).add("-shm").text(), F_OK) != 0)
     return true;
-  const auto fd = static_cast<int>(syscall(SYS_openat, directory, path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  constexpr int kFlags = O_RDWR | O_CLOEXEC | O_NOFOLLOW;
+  auto fd = static_cast<int>(syscall(SYS_openat, directory, path, kFlags | O_NONBLOCK));
+  // The node blocks opens while it checkpoints after another program's close.
+  if (fd < 0 && errno == EAGAIN) fd = static_cast<int>(syscall(SYS_openat, directory, path, kFlags));
   if (fd < 0) return true;
   const bool has_node = is_locked_by_node(fd, kSharedLockFirstByte, 1);
   const bool asks = has_node && look_up(fd, "", nullptr) == Served::kYes;

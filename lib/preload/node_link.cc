@@ -146,7 +146,9 @@ Asked ask_once(int fd, const ServedFile& place, const CommitRequest& request, Co
     while (received < 0 && errno == EINTR);
   }
   if (received != sizeof answer) answer = {};
-  if (answer.is_accepted == CommitAnswer::kBorrow && !borrow_write_lock(fd, socket)) answer = {};
+  // The node takes its lock back from a writer that is late. SQLite would not try again in a transaction that has read.
+  if (answer.is_accepted == CommitAnswer::kBorrow && !borrow_write_lock(fd, socket))
+    answer = {.free_until_ms = request.kind == CommitRequest::Kind::kBegin ? CommitAnswer::kAskAgain : 0};
   const bool is_lent =
       (request.kind == CommitRequest::Kind::kExclusive || request.kind == CommitRequest::Kind::kJournal) &&
       answer.is_accepted != 0;

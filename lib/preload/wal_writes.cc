@@ -25,6 +25,7 @@ struct FollowedWal {
   NodeLeave leave;
   int64_t ahead_until_ms;  // until then its commits run ahead without asking
   CommitFrameWatch frames;
+  uint64_t commit_end_bytes;  // of the last commit frame, until the next write
 };
 
 constinit DescriptorTable<FollowedWal> followed_wals;
@@ -136,6 +137,19 @@ bool put_without_header(int fd, ByteSpan data, uint64_t offset_bytes, uint64_t f
   return from >= end_bytes || put(fd, data.subspan(from - offset_bytes), from);
 }
 
+void note_passed(FollowedWal& wal, const CommitFrame& frame) {
+  wal.frames.note_passed(frame);
+  wal.commit_end_bytes = frame.place.offset_bytes + wal.frames.frame_bytes();
+}
+
+// Another connection may have begun a WAL with another page size. The page size is assumed to be the same if this
+// write starts the frame after our last commit, with its header or its page (docs/internals/sqlite-assumptions.md).
+void note_write(FollowedWal& wal, uint64_t offset_bytes) {
+  const uint64_t end_bytes = std::exchange(wal.commit_end_bytes, 0);
+  if (end_bytes != 0 && offset_bytes != end_bytes && offset_bytes != end_bytes + kHeaderBytes)
+    wal.frames.reread_format();
+}
+
 // Steps 2 and 3. `frame` is on the caller's stack, whatever other threads do to the descriptor's entry.
 bool commit(int fd, FollowedWal& wal, const CommitFrame& frame) {
   CommitRequest request{.offset_bytes = frame.place.offset_bytes};
@@ -149,8 +163,7 @@ bool commit(int fd, FollowedWal& wal, const CommitFrame& frame) {
   may_run_ahead = answer.is_accepted == CommitAnswer::kMayRunAhead;
   if (answer.free_until_ms == 0 && !(may_run_ahead && commit_ahead())) has_waited = true;
   if (frame.has_checksum() && !put(fd, frame.header, request.offset_bytes)) return false;
-  wal.frames.note_passed(frame);
-  wal.frames.reread_format();
+  note_passed(wal, frame);
   return true;
 }
 
@@ -182,8 +195,7 @@ bool put_commit(int fd, FollowedWal& wal, const CommitFrame& frame, ByteSpan dat
   // SQLite may repeat the frame to fill a sector. The node has to hear of the first.
   if (CommitAhead& last = *commit_ahead(); last.offset_bytes == 0 || last.wal_fd != fd) last = {fd, frame_at};
   note_checked_frame(fd, frame.place, wal.frames.frame_bytes(), 0);
-  wal.frames.note_passed(frame);
-  wal.frames.reread_format();
+  note_passed(wal, frame);
   return true;
 }
 
@@ -192,6 +204,7 @@ bool put_frames(int fd, FollowedWal& wal, ByteSpan data, uint64_t offset_bytes) 
     while (syscall(SYS_pread64, fd, out.data(), out.size(), at) < 0 && errno == EINTR) continue;
   };
   while (!data.empty()) {
+    note_write(wal, offset_bytes);
     const std::optional<CommitFrameWatch::Step> step = wal.frames.take(offset_bytes, data, read);
     if ((step && !step->commit) || !is_still_open(fd, wal)) return put(fd, data, offset_bytes);
     if (!step) {

@@ -115,9 +115,15 @@ void Passage::note_site() {
 }
 
 void Passage::route() {
+  const bool is_stale = parts_.is_stale();
   if (kind_ == Kind::kPassthrough) return use(parts_.application);
   if (kind_ == Kind::kWrite || parts_.options.standby || parts_.stage != ProxyStage::kServing) return route_to_primary();
   if (parts_.is_ahead() || waiting_.stray == StrayFiles::Change::kVital) return route_to_primary();
+  // A node without peers that has seen no other holder has the newest data, also while its bucket is away.
+  const auto is_last_holder = [&node = parts_.node] {
+    return !node.options().takes_peers && !node.lag_ms() && node.requests().refuses_writers();
+  };
+  if (is_stale && !is_last_holder()) return route_stale_read();
   if (waiting_.prefers_primary && parts_.node.reaches_primary()) return route_to_primary();
   const ReadPlace place = parts_.positions.place_of_read(cookie_);
   if (place.kind == ReadPlace::Kind::kHere) return use(parts_.application);
@@ -127,6 +133,19 @@ void Passage::route() {
   if (!was_watched) trace("waits for " + place.database);
   wait_for(Awaited::kPosition, place.database);
   if (!was_watched && !exchange_->is_over()) route();  // the database may have moved just before the wait began
+}
+
+void Passage::route_stale_read() {
+  if (parts_.node.lag_ms()) {
+    if (parts_.node.reaches_primary()) return route_to_primary();
+    return fail(503, "Proxy error: no primary available", "this replica is further behind than proxy.max-lag");
+  }
+  // A node that has just started or handed off learns its lag with the primary's next heartbeat.
+  const int64_t now_ms = parts_.loop.now_ms();
+  const int64_t waited_ms = now_ms - waiting_.since_ms.try_emplace(Awaited::kPrimary, now_ms).first->second;
+  if (waited_ms >= std::min(kLagUnknownMs, parts_.options.primary_wait_ms / 2)) return route_to_primary();
+  release_upstream();
+  wait_for(Awaited::kPrimary);
 }
 
 // Whether a replica leaves the read to its primary. The position may be of another history, and never come: a replica

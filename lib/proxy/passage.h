@@ -85,12 +85,15 @@ class Passage final : public UpstreamUser, public std::enable_shared_from_this<P
   static constexpr int64_t kDoubtfulLagMs = 3000;
   // A replica that changes its source is without a connection for a moment, although there is a primary.
   static constexpr int64_t kReconnectMaxMs = 3000;
+  // For so long a read waits for the lag to become known, before it goes to the primary.
+  static constexpr int64_t kLagUnknownMs = 2000;
   // Some applications store a session after the head. But a response of unknown length may be a stream.
   static constexpr int64_t kStreamHeldMs = 100;
   // An application that cannot write its response may keep a lock, for which the end of the node's term waits.
   static constexpr int64_t kBlockedWriterMaxMs = 1000;
 
   void route();
+  void route_stale_read();
   bool has_waited_for_position();
   void route_to_primary();
   void use(const Destination& destination, RequestGate::Ticket ticket = nullptr);

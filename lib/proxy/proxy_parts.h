@@ -26,6 +26,13 @@ struct ProxyParts {
   bool gates(OutputGate::Stamp since) { return waits_at_response && !node.outputs().stayed_replica(since); }
   // Whether this replica's application would show commits that a failover may lose, and that no primary has.
   bool is_ahead() { return waits_at_response && node.outputs().stamp().is_ahead; }
+  // Whether the node's data may be older than proxy.max-lag. The lag is unknown for a moment after a handoff, so the
+  // last lag that a request has seen counts too.
+  bool is_stale() {
+    const int64_t now_ms = loop.now_ms();
+    if (const std::optional<int64_t> lag_ms = node.lag_ms()) was_current_at_ms = now_ms - *lag_ms;
+    return options.lag_max_ms > 0 && (!was_current_at_ms || now_ms - *was_current_at_ms > options.lag_max_ms);
+  }
   // A function for any thread that calls `done` in a later turn of the loop, unless the proxy has ended.
   OutputGate::Done on_loop(OutputGate::Done done);
   // OutputGate::wait() for each of the names. `done` is called once, in a later turn of the loop.
@@ -61,6 +68,8 @@ struct ProxyParts {
   const std::shared_ptr<size_t> held_bytes = std::make_shared<size_t>();  // by all responses
   size_t in_application = 0;  // requests that it has got, and whose responses will end
   size_t unanswered = 0;      // of those, the ones whose responses have not begun
+  // By the loop's clock; see is_stale().
+  std::optional<int64_t> was_current_at_ms{};
   ProxyStage stage = ProxyStage::kServing;
   int64_t stage_since_ms = 0;
   bool had_primary = false;   // when the stop began

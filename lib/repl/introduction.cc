@@ -63,8 +63,9 @@ Result<bool> Introduction::take(const wire::Frame& frame) {
   }
   if (!welcome_ || frame.type != wire::FrameType::kDatabasesHeld) return Error(ErrorCode::kCorrupt, "no welcome");
   const wire::DatabasesHeld page = TRY(wire::DatabasesHeld::parse(frame.payload));
+  if (page.databases.empty() && !page.last) return Error(ErrorCode::kCorrupt, "an empty page amid its databases");
   databases_.insert(databases_.end(), page.databases.begin(), page.databases.end());
-  if (databases_.size() > wire::kDatabasesMax) return Error(ErrorCode::kCorrupt, "too many databases");
+  if (databases_.size() > wire::kSurveyEntriesMax) return Error(ErrorCode::kCorrupt, "too many databases");
   return page.last;
 }
 

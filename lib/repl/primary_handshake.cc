@@ -188,7 +188,8 @@ void PrimaryHandshake::welcome(const wire::Hello& hello, const NodeIdentity& sel
                            .seen_of = epochs.seen_of,
                            .synced = epochs.synced,
                            .stamp = epochs.stamp,
-                           .durability = wire::is_survey(hello.kind) ? self.durability : ""});
+                           .durability = wire::is_survey(hello.kind) ? self.durability : "",
+                           .lease_digest = hello.kind == wire::kKindWhoIsThere ? self.lease_digest : 0});
   // A replica that feeds another one names its primary in `self`.
   if (hello.kind == wire::kKindReplication) link_.send(source_.identity().software);
 }

@@ -10,6 +10,8 @@ namespace {
 
 Error protocol_error(const std::string& what) { return Error(ErrorCode::kCorrupt, "the primary sent " + what); }
 
+Error too_many_databases() { return protocol_error("more than " + std::to_string(wire::kDatabasesMax) + " databases"); }
+
 }  // namespace
 
 wire::Hello hello_of(const NodeIdentity& self) {
@@ -134,7 +136,7 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
     case FrameType::kDatabaseEnd: return on_database_end(TRY(wire::DatabaseEnd::parse(payload)));
     case FrameType::kHeartbeat: return on_heartbeat(TRY(wire::Heartbeat::parse(payload)));
     case FrameType::kGoodbye: return on_goodbye(TRY(wire::Goodbye::parse(payload)));
-    case FrameType::kDatabasesHeld: return sink_.primary_has(TRY(wire::DatabasesHeld::parse(payload)));
+    case FrameType::kDatabasesHeld: return on_databases_held(TRY(wire::DatabasesHeld::parse(payload)));
     case FrameType::kCommit: return on_commit(TRY(wire::Commit::parse(payload)));
     case FrameType::kHandoff: sink_.handoff(TRY(wire::Handoff::parse(payload))); return {};
     case FrameType::kTurn: sink_.turn(TRY(wire::Turn::parse(payload))); return {};
@@ -226,6 +228,12 @@ Result<ReplicaSession::Entry*> ReplicaSession::entry(uint32_t stream_id, Stage s
   return found->second.get();
 }
 
+Status ReplicaSession::on_databases_held(const wire::DatabasesHeld& page) {
+  offered_.listed += page.databases.size();
+  if (offered_.listed > wire::kDatabasesMax) return too_many_databases();
+  return sink_.primary_has(page);
+}
+
 Status ReplicaSession::on_database(const wire::Database& database) {
   // Upwards only, so that nothing of a stream id that is over can be taken for its successor's.
   if (database.stream_id <= last_stream_id_) return protocol_error("DATABASE with a stream id used before");
@@ -239,6 +247,7 @@ Status ReplicaSession::on_database(const wire::Database& database) {
   if (is_denied && relaying_.held.contains(database.name))
     return Error(ErrorCode::kUnavailable, "the relay does not know this node's position in " + database.name);
   if (database.how != wire::DatabaseHow::kUnknown) {
+    if (by_name_.size() == wire::kDatabasesMax) return too_many_databases();
     auto made = std::make_unique<Entry>();
     made->stream_id = database.stream_id;
     made->name = database.name;
@@ -365,7 +374,7 @@ void ReplicaSession::forget(Entry& e, wire::EndReason reason, const std::string&
 }
 
 Status ReplicaSession::on_heartbeat(const wire::Heartbeat& beat) {
-  has_begun_all_ = beat.not_begun == 0;
+  offered_.has_begun_all = beat.not_begun == 0;
   if (beat.replicas) sink_.other_replicas(*beat.replicas);
   for (const wire::HeartbeatEntry& named : beat.databases) {
     auto found = by_stream_id_.find(named.stream_id);

@@ -95,7 +95,7 @@ class ReplicaSession {
   // Nothing for a database that the primary has not begun, or not named in a heartbeat.
   std::optional<ReplicaLag> lag(const std::string& name) const;
   // Whether the primary has begun every database that it can read.
-  bool has_begun_all() const { return has_begun_all_; }
+  bool has_begun_all() const { return offered_.has_begun_all; }
   bool was_referred() const { return relaying_.was_referred; }
   const wire::SourceState& source_state() const { return relaying_.heard; }
   // Only a node with a region, or a read replica, measures it.
@@ -122,6 +122,12 @@ class ReplicaSession {
     uint64_t left_bytes = 0;            // likewise
   };
 
+  // What the primary has said of its databases as a whole.
+  struct Offered {
+    size_t listed = 0;
+    bool has_begun_all = false;
+  };
+
   // See wire_relay.h.
   struct Relaying {
     bool was_referred = false;
@@ -138,6 +144,7 @@ class ReplicaSession {
   Status on_refuse(const wire::Refuse& refuse);
   Status on_referral(const wire::Referral& referral);
   Status on_ping(const wire::Ping& ping);
+  Status on_databases_held(const wire::DatabasesHeld& page);
   Status on_database(const wire::Database& database);
   Status on_permissions(const wire::DatabasePermissions& said);
   Status on_log(const wire::LogPiece& piece);
@@ -177,7 +184,7 @@ class ReplicaSession {
   int64_t heartbeat_sent_ns_ = 0;  // by the clock, as the loop's time stands still during a read
   PeerWatch watch_;
   bool was_refused_for_role_ = false;
-  bool has_begun_all_ = false;
+  Offered offered_;
   Relaying relaying_;
   std::optional<RoundTrip> round_trip_;
 

@@ -43,6 +43,7 @@ struct NodeIdentity {
   std::string region{};
   std::optional<wire::Sharing> sharing{};
   std::string durability{};  // of a candidate (node/authority/voter_durability.h)
+  uint64_t lease_digest = 0;  // node/cluster/stored_settings.h
 };
 
 // What a node has stored of epochs, as wire::Welcome has it.

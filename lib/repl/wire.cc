@@ -142,7 +142,7 @@ Result<Hello> Hello::parse(ByteView payload) {
   h.kind = TRY(r.u8());
   h.cluster_id = TRY(r.le64());
   h.node.value = TRY(r.le64());
-  h.epoch.value = TRY(r.varint());
+  h.epoch = TRY(get_epoch(r, "HELLO"));
   h.hostname = TRY(r.string(kTextBytesMax));
   h.url = TRY(r.string(kTextBytesMax));
   if (h.version_min > h.version_max) return bad("HELLO", "the version range is empty");
@@ -228,8 +228,10 @@ void Welcome::append_to(Bytes& out) const {
   w.varint(seen.value);
   w.le64(seen_of.value);
   w.varint(synced.value);
-  if (stamp != 0 || !durability.empty()) w.le64(stamp);
-  if (!durability.empty()) w.string(bounded(durability));
+  const bool has_settings = !durability.empty() || lease_digest != 0;
+  if (stamp != 0 || has_settings) w.le64(stamp);
+  if (has_settings) w.string(bounded(durability));
+  if (lease_digest != 0) w.le64(lease_digest);
 }
 
 Result<Welcome> Welcome::parse(ByteView payload) {
@@ -238,21 +240,23 @@ Result<Welcome> Welcome::parse(ByteView payload) {
   h.version = TRY(r.varint());
   h.cluster_id = TRY(r.le64());
   h.node.value = TRY(r.le64());
-  h.epoch.value = TRY(r.varint());
+  h.epoch = TRY(get_epoch(r, "WELCOME"));
   h.hostname = TRY(r.string(kTextBytesMax));
   h.url = TRY(r.string(kTextBytesMax));
   h.wall_ms = TRY(get_time(r, "WELCOME"));
   if (h.version < kVersionMin || h.version > kVersionMax) return bad("WELCOME", "unknown version");
   if (r.at_end()) h.version = kVersionUnnumbered;
-  if (!r.at_end()) h.seen.value = TRY(r.varint());
+  if (!r.at_end()) h.seen = TRY(get_epoch(r, "WELCOME"));
   if (!r.at_end()) {
     h.seen_of.value = TRY(r.le64());
-    h.synced.value = TRY(r.varint());
+    h.synced = TRY(get_epoch(r, "WELCOME"));
   }
   if (r.remaining() >= sizeof h.stamp) {
     h.stamp = TRY(r.le64());
-    if (const Result<std::string> durability = r.string(kTextBytesMax); durability.ok())
+    if (const Result<std::string> durability = r.string(kTextBytesMax); durability.ok()) {
       h.durability = durability.value();
+      if (r.remaining() >= sizeof h.lease_digest) h.lease_digest = TRY(r.le64());
+    }
   }
   // A node that has joined no cluster yet says so to who asks what it is.
   const bool is_new = h.cluster_id == 0 && h.epoch.value == 0;

@@ -30,7 +30,8 @@
 //        v version, u64 cluster id, u64 node id, v epoch, str host name, str url,
 //        v wall clock ms, v highest epoch seen, u64 id of the node whose epoch that is ("seen of"), v the last epoch
 //        with whose primary it was SYNCED, u64 its disk's stamp (node/authority/disk.h; 0: none); in answer to a
-//        survey, str a candidate's durability as in HELLO. Without that, a stamp of 0 is left out
+//        survey, str a candidate's durability as in HELLO; in answer to kind 2, u64 the digest of an elected lease
+//        (node/cluster/stored_settings.h). Fields from the stamp on are left out if all the rest are 0 or empty
 //   04 REFUSE (+) p→r
 //        u8 code (RefuseCode), str text, str url of the primary ("" when unknown)
 //   05 DATABASE p→r
@@ -139,7 +140,8 @@
 // connection. An ACK may come late for a stream id that is over and is then ignored.
 //
 // Decoders never trust: lengths, counts, flags and enumerations are checked, and an error names the
-// frame. Thread rule: plain values, any thread; a FrameReader belongs to one thread.
+// frame. Sessions also limit what frames add up to: the databases of a list, and the open streams.
+// Thread rule: plain values, any thread; a FrameReader belongs to one thread.
 #pragma once
 
 #include <optional>
@@ -178,7 +180,7 @@ inline constexpr uint64_t kLargeRecordBytes = 1u << 20;
 // What a replica keeps of AHEAD for one stream.
 inline constexpr uint64_t kAheadBytesMax = uint64_t{4} << 30;
 inline constexpr size_t kFramePayloadMax = kSnapshotPieceMax + 16;
-inline constexpr size_t kNameBytesMax = 1024;
+inline constexpr size_t kNameBytesMax = 255;  // of a database (db/state/paths.h)
 inline constexpr size_t kTextBytesMax = 1024;
 // Of DATABASES_HELD: a page ends at whichever is met first.
 inline constexpr size_t kPageEntriesMax = 1024;
@@ -186,7 +188,9 @@ inline constexpr size_t kPageBytesMax = 128u << 10;
 inline constexpr size_t kHeartbeatEntriesMax = 4096;
 inline constexpr size_t kAckEntriesMax = 4096;
 inline constexpr size_t kHeartbeatReplicasMax = 16;
-inline constexpr size_t kDatabasesMax = 100000;  // that one replica may hold
+inline constexpr size_t kDatabasesMax = 100000;  // that one node may hold
+// The answer to a survey has up to four entries for a database (wire_cluster.h).
+inline constexpr size_t kSurveyEntriesMax = 4 * kDatabasesMax;
 
 enum class FrameType : uint8_t {
   kHello = 0x01,
@@ -327,6 +331,7 @@ struct Welcome {
   Epoch synced{};
   uint64_t stamp = 0;
   std::string durability{};
+  uint64_t lease_digest = 0;
 
   void append_to(Bytes& out) const;
   static Result<Welcome> parse(ByteView payload);

@@ -42,9 +42,15 @@ inline void put_position(ByteWriter& w, const Position& p) {
   w.le64(p.checksum.value);
 }
 
+inline Result<Epoch> get_epoch(ByteReader& r, const char* frame) {
+  const uint64_t v = TRY(r.varint());
+  if (v > kEpochMax) return bad(frame, "an epoch is out of range");
+  return Epoch{v};
+}
+
 inline Result<Position> get_position(ByteReader& r) {
   Position p;
-  p.epoch.value = TRY(r.varint());
+  p.epoch = TRY(get_epoch(r, "a position"));
   p.txid.value = TRY(r.varint());
   p.checksum.value = TRY(r.le64());
   return p;

@@ -26,6 +26,11 @@ void CheckpointScheduler::schedule(const std::string& name) {
   set_due(name, runtime_.now() + kFirstStepAfter);
 }
 
+void CheckpointScheduler::schedule_now(const std::string& name) {
+  MutexLock lock(mutex_);
+  set_due(name, Runtime::TimePoint());  // ahead of other databases' overdue steps
+}
+
 // An earlier time stays.
 void CheckpointScheduler::set_due(const std::string& name, Runtime::TimePoint due) {
   const auto [known, is_new] = due_.try_emplace(name, due);

@@ -26,6 +26,8 @@ class CheckpointScheduler {
 
   // The database gets a step within a few milliseconds. Only notes and wakes.
   void schedule(const std::string& name);
+  // Likewise, at once.
+  void schedule_now(const std::string& name);
   void stop();
 
  private:

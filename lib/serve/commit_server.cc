@@ -186,7 +186,8 @@ Status CommitServer::decide(const Call& call, const CommitRequest& request, cons
     answer(call, name, {});
   } else if (!is_frame) {
     const auto done = [this, call, name](const Status& outcome) { answer(call, name, outcome); };
-    node_.outputs().wait(node_.outputs().stamp(), done, {.name = name});
+    // The file may stay among the application's files, which a wait covers as it does for a response.
+    node_.outputs().wait(node_.outputs().stamp(), done, {.name = name, .is_for_response = env_.keeper && !database});
   } else {
     return commit(call, request, name, env_.runtime.now() + kFollowedWithin);
   }

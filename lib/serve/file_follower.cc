@@ -14,6 +14,7 @@
 #include "env/data_layout.h"
 #include "node/database_catalog.h"
 #include "sqlite/header.h"
+#include "sqlite/journal.h"
 #include "sqlite/locks.h"
 
 namespace litefs {
@@ -310,13 +311,27 @@ Result<bool> FileFollower::is_to_adopt(const std::string& name, bool is_new, boo
              obstacle == Obstacle::kRights ? age_ms < kRightsAwaitedMs : obstacle == Obstacle::kContent || was_blank);
   if (obstacle != Obstacle::kNone || !TRY(has_database_file(name))) return false;
   TRY(check_database_name(name));
-  if (has_keeper && TRY(is_left_to_keeper(name))) return false;
+  if (has_keeper && (TRY(is_unused_copy(name)) || TRY(is_left_to_keeper(name)))) return false;
   // The keeper never stores a name that the node knows, and a new copy may be about to be made read-only.
   if (!has_keeper || !is_patient || age_ms >= WalSwitch::kSettledAfterMs) return true;
   const std::unique_ptr<File> opened = TRY(env_.files.open(path, OpenMode::kReadOnly));
   const Result<DatabaseHeader> header = read_database_header(*opened);
   if (header.ok() && header.value().is_wal()) return true;
   return Error(ErrorCode::kBusy, "it is being written");
+}
+
+Result<bool> FileFollower::is_unused_copy(const std::string& name) {
+  const std::string path = database_path(node_.options().data_dir, name);
+  if (node_.options().program.serve.choice.names(name) || !is_written_once(env_.files, path)) return false;
+  if (shows_use_by_sqlite(env_.files, path + "-wal")) return false;
+  // Once the header is written, the copy's own journal is hot or gone. So a blank one is a connection's that goes on.
+  const std::unique_ptr<File> journal = TRY(env_.files.open_if_regular(path + "-journal"));
+  if (!journal) return true;
+  uint8_t first[kJournalHeaderBytes] = {};
+  TRY(journal->read_at(0, first));
+  if (!journal_is_begun(first)) return !shows_use_by_sqlite(env_.files, path + "-journal");
+  note_blank(name, true);  // a commit that keeps its journal raises no event
+  return true;
 }
 
 Result<bool> FileFollower::is_left_to_keeper(const std::string& name) {

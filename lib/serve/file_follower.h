@@ -72,6 +72,8 @@ class FileFollower {
   Result<bool> is_to_adopt(const std::string& name, bool is_new, bool is_patient);
   // For such a file among uploads, which SQLite seems to have used.
   Result<bool> is_left_to_keeper(const std::string& name);
+  // Likewise. True: SQLite has made it in one transaction, and no program has gone on using it.
+  Result<bool> is_unused_copy(const std::string& name);
   // For a name that was set aside. False: the file stays an ordinary one.
   Result<bool> take_name_back(const Database& database, bool is_patient);
   Result<bool> refuse_link(const std::string& path);

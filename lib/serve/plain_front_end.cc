@@ -4,6 +4,7 @@
 
 #include "db/files/companion_owners.h"
 #include "db/lifecycle/file_sharing.h"
+#include "db/plain/checkpointer.h"
 #include "env/data_layout.h"
 #include "env/process.h"
 #include "node/database_catalog.h"
@@ -39,7 +40,9 @@ Result<std::unique_ptr<PlainFrontEnd>> PlainFrontEnd::start(Node& node) {
   FileFollower& follower = self->follower_;
   const auto changed = [&follower](const std::string& name) { follower.look_at(name); };
   const auto used = [&follower](const std::string& name) { follower.note_use(name); };
-  self->watcher_ = TRY(TreeWatcher::create(node, {changed, used, [&follower] { follower.look_at_blank_files(); }}));
+  const auto closed = [front_end = self.get()](const std::string& name) { front_end->checkpoint_if_closed(name); };
+  const auto scanned = [&follower] { follower.look_at_blank_files(); };
+  self->watcher_ = TRY(TreeWatcher::create(node, {changed, used, closed, scanned}));
   node.set_front_end(self.get());
   // A program that meets the node's locks has to find its socket.
   if (node.options().lease.promotes_on_write) TRY(self->commits_.listen());
@@ -98,6 +101,14 @@ void PlainFrontEnd::follow(const std::shared_ptr<Database>& database) {
 void PlainFrontEnd::schedule_steps(const std::string& name) {
   checkpoints_.schedule(name);  // first, as a brake stays awake only while a checkpoint is due
   brakes_.schedule(name);
+}
+
+void PlainFrontEnd::checkpoint_if_closed(const std::string& name) {
+  const std::shared_ptr<Database> database = node_.store().find(name);
+  if (!database || !database->captures() || node_.is_stopping() || !database->checkpointer().block_opens_after_close())
+    return;
+  checkpoints_.schedule_now(name);
+  brakes_.schedule(name);  // unblocks the opens if the checkpoint takes too long
 }
 
 void PlainFrontEnd::position_moved(const std::string& name) {

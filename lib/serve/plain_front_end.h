@@ -30,6 +30,7 @@ class PlainFrontEnd final : private FrontEnd {
  private:
   explicit PlainFrontEnd(Node& node);
   void follow(const std::shared_ptr<Database>& database);
+  void checkpoint_if_closed(const std::string& name);
   void schedule_steps(const std::string& name);
   Result<uint64_t> flush(const std::string& name);
 

@@ -204,6 +204,8 @@ void TreeWatcher::take(const TreeEvent& event, std::set<std::string>& names) {
     has_lost_track_ = true;
   } else if (event.kind == Kind::kFileUsed || event.kind == Kind::kFileGone) {
     file.kind == FileKind::kDatabase ? void(written_.insert(file.database)) : add_database_of(event.path, names);
+  } else if (event.kind == Kind::kClosed) {
+    if (file.kind == FileKind::kDatabase) calls_.closed(file.database);
   } else if (event.kind == Kind::kAttributes) {
     // SQLite as root sets the owner of -wal and -shm at each open.
     const auto is_ordinary = [&] {

@@ -1,7 +1,8 @@
 // Finds out which names below DATA/db may be new, changed or removed databases.
 //
-// inotify tells of names that come and go, and of the next write to an evicted database's WAL. A slow scan of the
-// files' times finds the rest: files that are written in place, and all that inotify has dropped or has no watches for.
+// inotify tells of names that come and go, of closes, and of the next write to an evicted database's WAL. A slow scan
+// of the files' times finds the rest: files that are written in place, and all that inotify has dropped or has no
+// watches for.
 //
 // Neither a flush nor a connection to an overwritten file can wait for that scan, so a database's own file can be
 // watched too. The node's checkpoints write it all the time, so such writes are told of in batches.
@@ -26,6 +27,8 @@ class TreeWatcher {
     std::function<void(const std::string& database)> changed;
     // Before `changed`, if SQLite has used a file whose name was set aside.
     std::function<void(const std::string& database)> used;
+    // A program that had the database's file open for writing has closed it.
+    std::function<void(const std::string& database)> closed;
     // After a scan that has passed over the files which are no databases yet.
     std::function<void()> scanned;
   };

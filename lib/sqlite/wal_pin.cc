@@ -6,9 +6,11 @@
 #include <array>
 #include <chrono>
 #include <numeric>
+#include <utility>
 
 #include "base/planted_bug.h"
 #include "env/birth_time.h"
+#include "env/sole_opener.h"
 #include "sqlite/empty_wal_index.h"
 #include "sqlite/file_owner.h"
 #include "sqlite/wal_checkpoint.h"
@@ -76,6 +78,12 @@ Result<std::shared_ptr<WalPin>> WalPin::take(FileSystem& files, Runtime& runtime
   return pin;
 }
 
+WalPin::~WalPin() {
+  if (!database_) return;
+  unblock_opens();
+  static_cast<void>(database_->try_lock(0, 0, LockKind::kNone).ok());
+}
+
 // The first user of an index recovers it. With DMS held exclusively meanwhile, connections that open wait without an
 // error, even if they have no busy timeout.
 Status WalPin::join_index() {
@@ -108,7 +116,7 @@ Status WalPin::rebuild_index() {
 }
 
 Status WalPin::try_lock(LockFile file, uint64_t start, uint64_t length, LockKind kind) {
-  return (file == LockFile::kDatabase ? database_ : shm_)->try_lock(start, length, kind);
+  return (file == LockFile::kDatabase ? *database_ : *shm_).try_lock(start, length, kind);
 }
 
 Result<HeldLock> WalPin::lock_soon(uint64_t byte, LockKind kind) {
@@ -143,7 +151,32 @@ FileInfo WalPin::file_as_left() {
   return file_;
 }
 
+bool WalPin::block_opens() {
+  MutexLock dms_lock(dms_mutex_), lock(mutex_);
+  if (opens_blocked_since_) return true;
+  if (!dms_ || !litefs::block_opens(*database_)) return false;
+  if (dms_->convert(LockKind::kExclusive).ok()) {
+    opens_blocked_since_ = runtime_.now();
+  } else {
+    litefs::unblock_opens(*database_);
+  }
+  return opens_blocked_since_.has_value();
+}
+
+std::optional<Runtime::TimePoint> WalPin::opens_blocked_since() {
+  MutexLock lock(mutex_);
+  return opens_blocked_since_;
+}
+
+void WalPin::unblock_opens() {
+  MutexLock dms_lock(dms_mutex_), lock(mutex_);
+  if (!std::exchange(opens_blocked_since_, std::nullopt)) return;
+  if (dms_) static_cast<void>(dms_->convert(LockKind::kShared).ok());
+  litefs::unblock_opens(*database_);
+}
+
 void WalPin::release() {
+  MutexLock dms_lock(dms_mutex_);
   static_cast<void>(pause_->forbid_brake().ok());
   bar_->lower();
   for (std::optional<HeldLock>* lock : {&mark_, &checkpoint_, &read0_, &dms_, &shared_}) lock->reset();
@@ -218,6 +251,7 @@ Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalPro
 }
 
 Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes) {
+  MutexLock dms_lock(dms_mutex_);
   if (const Status alone = dms_->convert(LockKind::kExclusive); !alone.ok()) {
     return alone.error().code() == ErrorCode::kBusy ? Result<bool>(false) : alone.error();
   }

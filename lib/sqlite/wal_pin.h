@@ -5,8 +5,8 @@
 // restarts a WAL only after a complete checkpoint, so nothing is overwritten until the pin's owner calls backfill().
 // docs/internals/serve.md has the whole picture.
 //
-// Thread rule: index(), bar(), pause(), lock_writers(), hand_over_writing(), check_file(), accept_file() and the
-// has_...() functions by any thread; the rest by one thread at a time.
+// Thread rule: index(), bar(), pause(), lock_writers(), hand_over_writing(), check_file(), accept_file(), the functions
+// on opens and the has_...() functions by any thread; the rest by one thread at a time.
 #pragma once
 
 #include <functional>
@@ -33,13 +33,17 @@ class WalPin final : private LockClient {
   // The database at `path` is in WAL mode. Makes -wal and -shm if they are missing, and recovers the index if nobody
   // else uses it. kBusy: an application holds a lock that is needed. `files` and `runtime` outlive the pin.
   static Result<std::shared_ptr<WalPin>> take(FileSystem& files, Runtime& runtime, const std::string& path);
+  ~WalPin() override;
 
   Result<std::optional<WalProgress>> index() { return read_wal_progress(*shm_); }
   File& wal() { return *wal_; }
   File& shm() { return *shm_; }
   File& database() { return *database_; }
+  // The node reads through this descriptor too, because block_opens() fails if the file is open a second time. The
+  // file's locks still end with the pin.
+  const std::shared_ptr<File>& shared_database() { return database_; }
   WriteBar& bar() { return *bar_; }
-  // Ends all locks. Only the files may be used afterwards.
+  // Ends all locks but the file lease. Only the files and unblock_opens() may be used afterwards.
   void release();
 
   // Whether somebody else has changed the database's file since the pin was taken. No connection does.
@@ -54,6 +58,14 @@ class WalPin final : private LockClient {
   Result<bool> has_connections() { return shm_->is_locked(kDmsByte, 1); }
   Result<bool> has_writer() { return shm_->is_locked(kWalWriteLock, 1); }
   Result<bool> has_checkpointer() { return shm_->is_locked(kWalCheckpointLock, 1); }
+
+  // Makes every open() of the database's file wait, by a file lease. For example, `cp` then waits for a checkpoint.
+  // Connections to another file that gets the name wait too, as the pin takes DMS exclusively. False: somebody else has
+  // the file or the index open, or the kernel grants no file lease.
+  bool block_opens();
+  // Nothing: opens are not blocked.
+  std::optional<Runtime::TimePoint> opens_blocked_since();
+  void unblock_opens();
 
   // The next four try for a moment, and then answer kBusy. The pin outlives their locks.
   // While this lock is held, a WAL that is completely checkpointed is not restarted either.
@@ -97,10 +109,11 @@ class WalPin final : private LockClient {
   FileSystem& files_;
   Runtime& runtime_;
   const std::string path_;
-  std::unique_ptr<File> database_;
+  std::shared_ptr<File> database_;
   std::unique_ptr<File> wal_;
   std::unique_ptr<File> shm_;
   std::optional<HeldLock> shared_;
+  Mutex dms_mutex_;  // after take(), for each change of dms_. Before mutex_
   std::optional<HeldLock> dms_;
   std::optional<HeldLock> read0_;
   std::optional<HeldLock> checkpoint_;
@@ -112,6 +125,7 @@ class WalPin final : private LockClient {
   Mutex mutex_;                                 // a leaf
   FileInfo file_ GUARDED_BY(mutex_);            // as the node has left it
   bool is_copying_ GUARDED_BY(mutex_) = false;  // a checkpoint writes the file
+  std::optional<Runtime::TimePoint> opens_blocked_since_ GUARDED_BY(mutex_);
 };
 
 }  // namespace litefs

@@ -10,14 +10,21 @@ std::string security_risk(const SecurityOptions& options, const HostPort& listen
   const std::string& host = listen.host;
   const bool is_loopback = host == "localhost" || host == "::1" || (host.starts_with("127.") && is_ip_address(host));
   if (options.is_insecure || is_loopback || (options.is_on() && !options.accepts_plain)) return "";
-  const std::string open = "anyone who reaches " + listen.text() + " can read and replace the databases";
-  if (options.is_on()) return open + " until security.accept-plain is removed; do that once all nodes have TLS";
-  return open +
-         "; set LITEFS_SECRET or security.secret ('litefs secret new'), or security.insecure: true if it is meant";
+  const std::string open = "anyone who reaches " + listen.text();
+  if (options.is_on()) {
+    return open +
+           " can read and replace the databases until security.accept-plain is removed; do that once all nodes have "
+           "TLS";
+  }
+  return "the node does not start without a secret, as " + open +
+         " could read and replace the databases. Give all nodes the same LITEFS_SECRET ('litefs secret new' makes "
+         "one), or listen on 127.0.0.1. On a private network, set LITEFS_INSECURE=1 or security.insecure: true";
 }
 
 Result<std::unique_ptr<Security>> Security::create(FileSystem& files, Clock& clock, const Log& log,
                                                    const SecurityOptions& options, const NodePlace& place) {
+  if (const std::string risk = security_risk(options, place.listen); !risk.empty() && !options.is_on())
+    return Error(ErrorCode::kInvalid, risk);
   std::unique_ptr<Security> security(new Security(files, clock, log, place));
   TRY(security->reload(options));
   return security;

@@ -68,17 +68,17 @@ const Api::Route Api::kRoutes[] = {
     {"/healthz", kReads, AccessRole::kAnyone,
      [](Api& api, auto& exchange) { return respond_ok(*exchange, api.node_); }},
     {"/readyz", kReads, AccessRole::kAnyone, [](Api& api, auto& exchange) { return api.readiness(*exchange); }},
-    {"/info", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.info(*exchange); }},
-    {"/status", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.status(exchange); }},
-    {"/databases", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.databases_.list(exchange); }},
-    {DatabaseApi::kPrefix, kReads, AccessRole::kRead,
+    {"/info", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.info(*exchange); }},
+    {"/status", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.status(exchange); }},
+    {"/databases", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.databases_.list(exchange); }},
+    {DatabaseApi::kPrefix, kReads, AccessRole::kStatus,
      [](Api& api, auto& exchange) { return api.databases_.serve_one(exchange); }},
     {kChangesPath, "GET, HEAD, POST", AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.changes_.follow(exchange); }, true},
     {"/position", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.databases_.serve_position(exchange); }},
-    {"/changes", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.changes_.list(exchange); }},
-    {"/events", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
+    {"/changes", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.changes_.list(exchange); }},
+    {"/events", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.events_.follow(exchange); }},
     {"/promote", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.promote(exchange); }, true},
     {"/handoff", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.hand_off(exchange); }, true},
     {"/app", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.control_app(exchange); }, true},
@@ -86,7 +86,7 @@ const Api::Route Api::kRoutes[] = {
      [](Api& api, auto& exchange) { return api.transfers_.begin_import(exchange); }, true},
     {"/export", kReads, AccessRole::kRead,
      [](Api& api, auto& exchange) { return api.export_database(exchange); }, true},
-    {"/cluster", kReads, AccessRole::kRead, [](Api& api, auto& exchange) { return api.show_cluster(exchange); }},
+    {"/cluster", kReads, AccessRole::kStatus, [](Api& api, auto& exchange) { return api.show_cluster(exchange); }},
     {"/cluster/change", "POST", AccessRole::kAdmin,
      [](Api& api, auto& exchange) { return api.change_cluster(exchange); }, true},
     {"/verify", "POST", AccessRole::kAdmin, [](Api& api, auto& exchange) { return api.verify_.begin(exchange); }, true},
@@ -119,12 +119,12 @@ const Api::Route Api::kRoutes[] = {
     {"/halt", "POST, DELETE", AccessRole::kAdmin, refuse_remote_write},
     {"/tx", "POST", AccessRole::kAdmin, refuse_remote_write},
     {"/metrics", kReads, AccessRole::kMetrics, [](Api& api, auto& exchange) { return api.monitor_.metrics(exchange); }},
-    {"/overview", kReads, AccessRole::kRead,
+    {"/overview", kReads, AccessRole::kStatus,
      [](Api& api, auto& exchange) { return api.monitor_.overview(exchange, api.audience_); }},
-    {"/", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
-    {"/page.css", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
-    {"/page.js", kReads, AccessRole::kRead, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
-    {"/openapi.json", kReads, AccessRole::kRead,
+    {"/", kReads, AccessRole::kStatus, [](Api&, auto& exchange) { return Monitor::page(*exchange); }},
+    {"/page.css", kReads, AccessRole::kStatus, [](Api&, auto& exchange) { return Monitor::style(*exchange); }},
+    {"/page.js", kReads, AccessRole::kStatus, [](Api&, auto& exchange) { return Monitor::script(*exchange); }},
+    {"/openapi.json", kReads, AccessRole::kStatus,
      [](Api&, auto& exchange) { return respond_with(*exchange, kJsonType, kOpenApi); }},
 };
 
@@ -188,7 +188,7 @@ void Api::dispatch(const HttpExchangePtr& exchange, const Route& route, const Ca
   const Status begun = route.serve(*this, exchange);
   if (begun.ok()) return;
   // Why a node is not ready may name its databases and peers.
-  const bool is_withheld = route.role == AccessRole::kAnyone && caller.role < AccessRole::kRead &&
+  const bool is_withheld = route.role == AccessRole::kAnyone && caller.role < AccessRole::kStatus &&
                            begun.error().code() != ErrorCode::kInvalid;
   respond_error(*exchange, is_withheld ? Error(ErrorCode::kBusy, "not ready") : begun.error());
 }

@@ -466,7 +466,8 @@ function graph({key, title, words, floor, none = "–"}) {
 }
 
 function showGraphs(sample = picked) {
-  picked = samples.includes(sample) ? sample : null;
+  // The choice goes by time, because a resumed page replaces its samples by those of the node's history.
+  picked = sample && (samples.find(each => each.at >= sample.at) ?? samples.at(-1));
   setList($("charts"), "chart", (overview.role === "primary" ? PRIMARY_GRAPHS : REPLICA_GRAPHS).map(graph));
 }
 

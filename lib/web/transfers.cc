@@ -129,10 +129,11 @@ void Transfers::finish_import(const HttpExchangePtr& exchange, const std::shared
   node_.environment().log.info("import begins").kv("database", spool->name).kv("client", exchange->peer());
   threads_.work(
       [this, spool]() -> Status {
-        // The new pages go into the database or its WAL, and into the log; the old ones into a journal.
+        // The new pages go into the database or its WAL, and into the log; the old ones into a journal, and a
+        // kept copy.
         const std::shared_ptr<Database> database = node_.store().find(spool->name);
         const DatabaseInfo before = database ? database->info() : DatabaseInfo();
-        TRY(spool->check_room(2 * spool->size_bytes + uint64_t{before.size_pages} * before.page_size));
+        TRY(spool->check_room(2 * (spool->size_bytes + uint64_t{before.size_pages} * before.page_size)));
         return spool->importer(
             {spool->path, spool->name, [&] { return spool->is_abandoned || threads_.is_stopping(); }});
       },

@@ -170,8 +170,12 @@ class ThreeMachines(ServeCase):
                         "-subj", "/CN=site", "-addext", f"subjectAltName=IP:{ADDRESS}",
                         "-keyout", self.top / "privkey.pem", "-out", self.top / "fullchain.pem")
         lines = (EXAMPLE / "haproxy.cfg").read_text().splitlines(keepends=True)
-        (self.top / "haproxy.cfg").write_text("".join(one for one in lines if "db3" in self.hosts or "db3" not in one))
-        (self.top / "keepalived.conf").write_text((EXAMPLE / "keepalived.conf").read_text())
+        haproxy = "".join(one for one in lines if "db3" in self.hosts or "db3" not in one)
+        # Health checks are patient here, so that a busy machine neither marks a server down nor moves the address.
+        (self.top / "haproxy.cfg").write_text(haproxy.replace("    retries", "    timeout check 100s\n    retries"))
+        keepalived = (EXAMPLE / "keepalived.conf").read_text().replace("timeout 3", "timeout 100")
+        (self.top / "keepalived.conf").write_text(
+            keepalived.replace("fall 2", "fall 100").replace("    nopreempt", "    advert_int 3\n    nopreempt"))
         script = re.sub(r"(?m)^(apt-get|systemctl) .*", "",
                         recipe.write_files("docs/deploy/one-address.md", "Set-up", self.top))
         for node in self.nodes:

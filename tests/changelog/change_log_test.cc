@@ -5,6 +5,7 @@
 #include <map>
 
 #include "changelog/log_fixture.h"
+#include "changelog/log_inspection.h"
 #include "test.h"
 
 using namespace litefs;
@@ -187,21 +188,52 @@ TEST_CASE("a tail torn at any byte is cut, and logged") {
   const Bytes whole = f.segment_bytes(0);
   const std::string path = f.segment_path(0);
   for (uint64_t size = kept.offset_bytes; size < whole.size(); ++size) {
-    // Cut short, or followed by zeros where the file system had not written yet.
-    for (bool zeros : {false, true}) {
+    // Cut short, or followed by zeros: where the file system had not written yet, or further, as in a busy log.
+    for (const uint64_t file_bytes : {size, uint64_t{whole.size()}, uint64_t{whole.size() + 100}}) {
       Bytes torn(whole.begin(), whole.begin() + static_cast<long>(size));
-      if (zeros) torn.resize(whole.size());
-      if (torn == whole) continue;
+      torn.resize(file_bytes);
+      if (std::ranges::starts_with(torn, whole)) continue;
       f.write_file(path, torn);
+      const auto shown = inspect_log(*f.files, f.directory(), TxId{UINT64_MAX}, [](auto&, auto&) { return true; });
+      // A bad record that ends with the file counts as damage, and is an error.
+      if (shown.ok() || file_bytes != whole.size()) REQUIRE((shown.value() == 0) == (size == kept.offset_bytes));
       f.reopen(size % 2 ? std::optional<LogEnd>(kept) : std::nullopt);
       REQUIRE(f.log->end() == kept);
-      REQUIRE(f.sink->lines.size() == (torn.size() == kept.offset_bytes ? 0 : 1));
+      REQUIRE(f.sink->lines.size() == (size == kept.offset_bytes ? 0 : 1));
     }
   }
   CHECK(f.sink->lines.back().find("bytes=") != std::string::npos);
   f.records.pop_back();
   f.maker = RecordMaker(f.position_before(2));
   f.append(2);
+  CHECK(f.yields(*f.cursor_at(0), 0));
+}
+
+TEST_CASE("many small syncs fill the last segment with zeros, which no other segment and no reopened log has") {
+  constexpr uint64_t kSegmentBytes = 200'000;
+  LogFixture f(kSegmentBytes);
+  const auto has_zeros = [&] { return f.segment_bytes(f.segments().size() - 1).size() > f.log->end().offset_bytes; };
+  const auto append_until = [&](const auto& is_done) {
+    for (int count = 0; count < 10'000 && (count == 0 || !is_done()); ++count) {
+      f.append(1);
+      REQUIRE(f.log->sync().ok());
+    }
+    REQUIRE(is_done());
+  };
+  append_until(has_zeros);
+  f.log->close_files();
+  CHECK_FALSE(has_zeros());
+  REQUIRE(f.log->open_files().ok());
+  append_until([&] { return f.segments().size() > 2 && has_zeros(); });
+  f.records.push_back(f.maker.next(3));
+  REQUIRE(append_in_pieces(*f.log, f.records.back()).ok());
+  append_until(has_zeros);
+  CHECK(inspect_log(*f.files, f.directory(), TxId{UINT64_MAX}, [](auto&, auto&) { return true; }).value() == 0);
+  const uint64_t size_bytes = f.log->size_bytes();
+  f.reopen();
+  CHECK(f.sink->lines.empty());
+  CHECK_FALSE(has_zeros());
+  CHECK(f.log->size_bytes() == size_bytes);
   CHECK(f.yields(*f.cursor_at(0), 0));
 }
 

@@ -149,6 +149,22 @@ TEST_CASE("when what was written cannot be cut either, the log stops until it is
   CHECK(log->append({records[1].entry()}).ok());
 }
 
+TEST_CASE("a disk that refuses both the write and the cut leaves a log with zeros usable") {
+  const std::vector<MadeRecord> records = make_records(100);
+  std::unique_ptr<FileSystem> real = posix_file_system();
+  TempDir dir;
+  FaultyFileSystem files(*real);
+  std::unique_ptr<ChangeLog> log = std::move(open_log(files, dir.file("log"), {})).value();
+  for (size_t i = 0; i + 1 < records.size(); ++i) REQUIRE((log->append({records[i].entry()}).ok() && log->sync().ok()));
+  const std::string segment = dir.file("log") + "/" + real->list(dir.file("log")).value().front();
+  REQUIRE(real->info(segment).value().size_bytes > log->size_bytes());
+  files.plan({.at = 1, .action = FaultAction::kFail, .kinds = kFaultWrite | kFaultTruncate, .stays = true});
+  CHECK_FALSE(log->append({records.back().entry()}).ok());
+  files.plan({});
+  CHECK(log->append({records.back().entry()}).ok());
+  CHECK(check_holds_first(*log, records) == records.size());
+}
+
 TEST_CASE("after a sync that failed nothing is promised any more") {
   const std::vector<MadeRecord> records = make_records(3);
   std::unique_ptr<FileSystem> real = posix_file_system();

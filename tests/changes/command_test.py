@@ -328,6 +328,7 @@ class Command(ServeCase):
                      '-post "$5"', LITEFS, node.database, f"{WAL}; {CREATE}", node.data, node.cursor, hook.url]
             node.command = lambda _: [LITEFS, "replicate", "-changes", "-app-dir", site, f"file://{self.top}/backup",
                                       "--", "sh", "-c", *start]
+            node.environment = {"LITEFS_ENVIRONMENT": "production"}
             node.start(wait=False)
             until(node.cursor.exists)
             return node

@@ -536,11 +536,12 @@ class OldLibrary(BackedUpCase):
         new.start().until_rows([0])
         applications[new] = OldApplication(self, new)
         self.upgrade(new)
-        for row, node in enumerate((new, old, new), 1):
-            def commits_as_primary():
-                make_primary(node)
-                return applications[node].commits(insert(row))
-            until(commits_as_primary)
+        # The old release tells no environment name, so the lease passes when its holder stops.
+        for row, (holder, node) in enumerate(((old, new), (new, old), (old, new)), 1):
+            holder.stop()
+            primary_of([node])
+            until(lambda: applications[node].commits(insert(row)))
+            holder.start().until_rows(list(range(row + 1)))
         old.until_rows([0, 1, 2, 3])
         new.output("restore", "app.db", "restored.db")
         self.assertEqual(self.rows_in(new.directory / "restored.db"), [0, 1, 2, 3])

@@ -39,6 +39,8 @@ class ApplicationCases:
     def setUp(self):
         self.record = self.stored.record()
         self.primary, self.replica = self.nodes = self.stored.restore(self)
+        # The primary has stopped long ago, so each start would wait a minute for the replica, which starts after it.
+        self.primary.configure(lease={"replica-wait": "0"})
 
     def restored_uploads(self):
         target = self.top / "restored"

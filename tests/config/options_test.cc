@@ -52,7 +52,8 @@ TEST_CASE("the smallest file gets every default") {
   CHECK(options.retention_ms == 24LL * 3600 * 1000);
   CHECK(options.retention_bytes == uint64_t{1} << 30);
   CHECK(options.retention_monitor_interval_ms == 60'000);
-  CHECK(options.listen == HostPort{"", 20202});
+  CHECK_FALSE(options.listens);
+  CHECK(read("security: {insecure: true}").value().listen == HostPort{"", 20202});
   CHECK(options.candidate);
   CHECK(options.hostname == "machine");
   CHECK(options.primary == HostPort{"machine", 20202});

@@ -143,6 +143,12 @@ TEST_CASE("errors name the file's line and the variable's value") {
   CHECK(errors_of("exec: $V $V", std::string(kYamlBytesMax / 2 + 1, '#')).contains("longer than"));
 }
 
+TEST_CASE("a line of the largest size with unclosed variables is refused within the case's time") {
+  std::string file = "exec: ";
+  while (file.size() < kYamlBytesMax - 2) file += "${";
+  CHECK(errors_of(file, "") != "");
+}
+
 TEST_CASE("any value in any place gives options or an error with the file's name") {
   const Words pieces = {"$V", "${V}", "${E}", "${E:-\\'}", "exec", "log", ":",  ": ", "- ", " ",  "\n",     "\n  ", "#",
                         ",",  "[",    "]",    "{",         "}",    "'",   "\"", "|",  "\\", "\r", "\uE000", "0"};

@@ -125,6 +125,10 @@ class Writers:
 
 
 class ContainerCase(BackupCase):
+    def setUp(self):
+        super().setUp()
+        self.variables["LITEFS_ENVIRONMENT"] = "production"  # so that a container gets the lease from a running one
+
     def container(self, *command):
         """By one line, with all defaults. Without a command it runs app.py."""
         container = Container(self.top, f"container{len(watched)}", "serve")

@@ -1,6 +1,7 @@
 """lease.type: bucket among nodes that run for long: failover, following the bucket, and stores that fail."""
 
 import json
+import shutil
 import signal
 
 from support.backed_up import BackupCase
@@ -50,6 +51,7 @@ class TwoNodes(LeaseCase):
         self.assertIn("committed, but not confirmed", alone.litefs("import", self.top / "source.db", "app.db").stderr)
 
     def test_promote_hands_off_through_the_bucket_what_was_not_uploaded_yet(self):
+        self.variables["LITEFS_ENVIRONMENT"] = "production"
         first = self.member().configure(backup={"interval": "1h"}).start()
         first.write("app.db", WAL, CREATE, insert(1))
         second = self.member().start()
@@ -133,6 +135,18 @@ class TwoNodes(LeaseCase):
             node.until_rows([1])
         self.assertEqual(old.lost(), [])
 
+    def test_the_lease_of_a_new_store_is_free_at_once_and_that_of_an_emptied_one_is_not(self):
+        node = self.first(bucket={"ttl": "1h"})
+        node.stop()
+        self.url = f"file://{self.top}/new-store"
+        self.succeeds(primary_of([self.back_up(node).start()]), "backup", "sync")
+        self.assertEqual(self.rows_in(self.restore("app.db")), [1])
+        node.stop()
+        shutil.rmtree(self.top / "new-store")
+        node.start(wait=False)
+        until(lambda: "waits until no other can count on it" in node.status().get("detail", ""))
+        node.kill()
+
     def test_without_a_backup_force_goes_on_alone(self):
         behind, _ = self.stopped_pair()
         behind.start(wait=False).until_logged("promote -force")
@@ -208,6 +222,7 @@ class Stores(LeaseCase):
         self.assertEqual(json.loads(lock)["hostname"], node.name)
 
     def test_a_store_that_takes_one_write_a_second_passes_the_lease_to_the_successor(self):
+        self.variables["LITEFS_ENVIRONMENT"] = "production"
         limit = self.relay.limit_writes(counts_refused=True)
         old = self.first(bucket={"ttl": "1m"})
         limit.counts_refused = False

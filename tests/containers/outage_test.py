@@ -136,6 +136,7 @@ class Asynchronous(OutageCase):
                 old.kill()
 
     def test_a_node_that_has_handed_off_does_not_write_on(self):
+        self.variables["LITEFS_ENVIRONMENT"] = "production"
         old, new = self.first(), self.member().start()
         self.succeeds(new, "promote")
         self.cut_off(old)
@@ -202,25 +203,25 @@ class Containers(OutageCase, ContainerCase):
             self.relay.heal()
             self.assert_stored(container, list(range(row + 1)))
 
-    def after_a_change_of_the_store(self, **lease):
-        """A node without an application that has a commit, and waits for the lease of a new, empty store."""
+    def after_a_loss_of_the_store(self, **lease):
+        """A node without an application that has a commit, and waits for the lease of a store that has been emptied."""
         container = self.configured(lease=lease)
         container.words[3:] = []
         container.start().sql("app.db", WAL, CREATE, insert(1))
         container.stop()
-        self.url += "-new"
-        container.configure(backup={"url": self.url}).start(wait=False)
+        shutil.rmtree(self.store)
+        container.start(wait=False)
         until(lambda: container.logged("serving plain files") == 2)
         return container
 
     def test_a_stop_takes_the_lease_of_a_new_store_to_upload(self):
-        container = self.after_a_change_of_the_store()
+        container = self.after_a_loss_of_the_store()
         container.sql("app.db", insert(2))
         self.assertEqual(container.end(signal.SIGTERM), 0)
         self.assertEqual(self.stored_rows(), [1, 2])
 
     def test_a_stop_before_the_election_fails_if_a_new_store_lacks_the_data(self):
-        container = self.after_a_change_of_the_store(promote=False)
+        container = self.after_a_loss_of_the_store(promote=False)
         status = container.end(signal.SIGTERM)
         self.assertEqual(status == 0, self.try_restore("app.db")[0].returncode == 0)
 

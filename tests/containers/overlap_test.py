@@ -49,7 +49,7 @@ class Overlap(ContainerCase):
         sidecar = self.container()
         sidecar.words[3:] = []
         hidden = ["unshare", "--user", "--map-current-user", "--pid", "--fork", "--mount-proc", "--kill-child"]
-        with subprocess.Popen([*hidden, *sidecar.command([])]) as process:
+        with subprocess.Popen([*hidden, *sidecar.command([])], env=os.environ | sidecar.environment) as process:
             try:
                 until(sidecar.is_ready)
                 with contextlib.closing(sqlite3.connect(sidecar.file, timeout=3600, isolation_level=None)) as writer:
@@ -395,6 +395,70 @@ class Overlap(ContainerCase):
         new.until_logged("INFO primary")
         self.assertTrue(new.add(3))
         self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+
+class Environments(ContainerCase):
+    def named(self, name):
+        container = self.configured(lease={"bucket": {"ttl": "1h", "poll-interval": "100ms"}})
+        container.environment["LITEFS_ENVIRONMENT"] = name
+        return container
+
+    def holder(self, name):
+        container = self.named(name).configure(lease={"promote": False}).run()
+        self.assertTrue(container.add(1))
+        self.succeeds(container, "backup", "sync")
+        return container
+
+    def test_a_container_without_the_holders_name_writes_only_after_the_holder_has_stopped(self):
+        in_image = {"environment": "production"}
+        for number, (held, asked, keys) in enumerate((("", "", {}), ("production", "", in_image), ("", "test", {}))):
+            self.url = f"file://{self.store}{number}"
+            production, laptop = self.holder(held), self.named(asked).configure(backup=keys)
+            laptop.words[3:] = []
+            until(laptop.start(wait=False).is_ready)
+            words = ["run", "-data", laptop.data, "--", "sqlite3", laptop.file, ".timeout 600000", insert(3)]
+            writer = laptop.spawn([laptop.program, *words])
+            laptop.until_logged("only to a node with the same name")
+            until(lambda: "LITEFS_ENVIRONMENT" in laptop.status()["detail"])
+            self.assertTrue(production.add(2))
+            self.assertEqual((production.rows(), laptop.logged("INFO primary")), ([1, 2], 0))
+            production.stop()
+            self.assertEqual(writer.wait(), 0)
+            laptop.stop()
+            self.assertEqual(self.stored_rows(), [1, 2, 3])
+
+    def test_a_container_whose_configuration_names_another_environment_does_not_get_the_lease(self):
+        staging = self.holder("production")
+        staging.stop()
+        production = self.holder("production")
+        staging.configure(backup={"environment": "staging"}, lease={"promote": True}).start(wait=False)
+        staging.until_logged("this node has the environment name 'production/staging'")
+        self.assertTrue(production.add(2))
+        staging.kill()
+
+    def test_only_a_container_of_the_same_application_on_a_platform_gets_the_lease(self):
+        def of_application(name):
+            container = self.named("")
+            container.environment["FLY_APP_NAME"] = name
+            return container
+        production = of_application("shop").configure(lease={"promote": False}).run()
+        self.assertTrue(production.add(1))
+        staging = of_application("shop-staging").configure(lease={"promote": True}).start(wait=False)
+        staging.until_logged("this node has the environment name 'production of shop-staging'")
+        staging.kill()
+        successor = of_application("shop").run()
+        self.assertTrue(successor.add(2))
+        self.assertEqual(successor.rows(), [1, 2])
+
+    def test_the_holder_refuses_a_request_without_its_name(self):
+        production = self.holder("production")
+        epoch = json.loads(json.loads((self.store / "lease").read_text())["record"])["epoch"]
+        for node, name in enumerate(({}, {"environment": "test"}), 1):
+            (self.top / "request").write_text(json.dumps({"epoch": epoch, "node": f"{node:016x}", **name}))
+            (self.top / "request").rename(self.store / "lease-request")
+            until(lambda: production.logged("the lease is not handed to") == node)
+        self.assertTrue(production.add(2))
+        self.assertEqual(production.logged("INFO primary"), 1)
 
 
 class Quiet(ContainerCase):

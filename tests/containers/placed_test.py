@@ -518,6 +518,10 @@ class NewContainer(PlacedCase):
 
 
 class Seed(PlacedCase):
+    def setUp(self):
+        super().setUp()
+        del self.variables["LITEFS_ENVIRONMENT"]
+
     def preview(self, seed):
         container = self.container()
         container.words[1:1] = ["-seed-from", seed]
@@ -551,7 +555,7 @@ class Seed(PlacedCase):
         self.commit_and_stop(production, 2)
         self.assert_starts_with(self.container(), [1, 2])
         self.assert_starts_with(unnamed := self.with_variables({"RAILWAY_ENVIRONMENT_NAME": ""}), [1, 2])
-        self.assertTrue(unnamed.logged("also a test system"))
+        self.assertTrue(unnamed.logged("has no environment name"))
         next(self.store.rglob("environment")).unlink()
         self.assert_starts_with(self.with_variables({"RAILWAY_ENVIRONMENT_NAME": "renamed"}), [1, 2])
 

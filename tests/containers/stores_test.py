@@ -130,6 +130,10 @@ class Stores(SetUpCase):
         self.name("a.db", "a.db")
         self.assertIn("names a database twice", self.shell("$PROGRAM config check litestream.yml").stdout)
 
+    def test_a_long_list_of_databases_is_refused(self):
+        self.name(*(f"{number}.db" for number in range(257)))
+        self.assertIn("dbs: has over 256 items", self.shell("$PROGRAM config check litestream.yml").stdout)
+
     def begin_together(self):
         """Backs both databases up in the first one's store, as release 0.3.0 does."""
         (self.top / "together.yml").write_text(

@@ -72,7 +72,7 @@ class Trial:
         door = options.doors[(number + options.seed) % len(options.doors)]
         node = ApplicationNode(self.top, number, door, client.__file__)
         node.prefix = self.network.add_node(number) + clock
-        node.configure(http={"addr": f"{network.own_host(number)}:{network.PORT}"},
+        node.configure(http={"addr": f"{network.own_host(number)}:{network.PORT}"}, security={"insecure": True},
                        lease=leases.configuration(options.lease, number, options.nodes))
         node.derives_durability = options.durability == "quorum"
         if options.at == "group":

@@ -543,10 +543,93 @@ class AmongDatabases(FilesCase):
         for row in range(1, 9):
             folder = folder.rename(primary.files / str(row))
             with self.connect(primary, f"{row}/site.db") as db:
-                db.execute(WAL), db.execute(CREATE), db.execute(insert(-row))
+                db.executescript(f"{WAL}; {CREATE}; {insert(-row)}")
                 until(lambda row=row: replica.names() == [ARCHIVE, f"{row}/site.db"])
                 db.execute(insert(row))
         replica.until_rows([*range(-8, 0), *range(1, 9)], "8/site.db")
+
+    def test_a_link_keeps_the_former_name_of_a_folder_with_a_database(self) -> None:
+        nodes = primary, replica = self.started([self.back_up(node) for node in self.nodes(shares=True, start=False)])
+        (primary.files / "old").mkdir()
+        primary.sql("old/site.db", WAL, CREATE, insert(1))
+        self.put(nodes, "old/logo", b"1")
+        run("mv old new; ln -s new old", primary.files)
+        until(lambda: [node.names() for node in nodes] == [[ARCHIVE, "new/site.db"]] * 2)
+        until((replica.files / "old").is_symlink)
+        primary.sql("old/site.db", insert(2))
+        replica.until_rows([1, 2], "new/site.db")
+        for node in nodes:
+            node.stop()
+        self.started(nodes)
+        self.succeeds(primary, "backup", "sync")
+        self.succeeds(primary, "restore", "-all", out := self.top / "out")
+        for top in primary.files, replica.files, out:
+            self.assertEqual((os.readlink(top / "old"), (top / "old/logo").read_text()), ("new", "1"))
+            self.assertEqual(self.rows_in(top / "old/site.db"), [1, 2])
+
+    def test_a_node_starts_after_such_a_link_was_made_while_it_was_stopped(self) -> None:
+        node = self.until_ready(self.with_files(self.backed_up_node(), shares=True).start())
+        (node.files / "old").mkdir()
+        node.sql("old/site.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        node.stop()
+        run("mv old new; ln -s new old", node.files)
+        self.until_ready(node.start()).sql("old/site.db", insert(2))
+        self.succeeds(node, "backup", "sync")
+        self.succeeds(node, "restore", "-all", out := self.top / "out")
+        self.assertEqual([self.rows_in(out / name / "site.db") for name in ("old", "new")], [[1, 2]] * 2)
+
+    def test_a_database_behind_a_link_to_another_disk_is_restored_with_all_files(self) -> None:
+        node = self.until_ready(self.with_files(self.backed_up_node(), shares=True).start())
+        (node.files / "tenant").mkdir()
+        node.sql("tenant/site.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "backup", "sync")
+        node.stop()
+        run(f"mv tenant {self.top}; ln -s {self.top}/tenant .; printf 1 > upload", node.files)
+        self.until_ready(node.start()).sql("tenant/site.db", insert(2))
+        self.succeeds(node, "backup", "sync")
+        done = node.litefs("restore", "-all", out := self.top / "out")
+        self.assertEqual((done.returncode, "tenant was a link" in done.stderr), (0, True), done.stderr)
+        self.assertEqual((self.rows_in(out / "tenant/site.db"), (out / "upload").read_text()), ([1, 2], "1"))
+
+    def test_an_export_keeps_its_bytes_until_the_application_goes_on_using_it(self) -> None:
+        nodes = primary, replica = self.nodes(shares=True, start=False)
+        rollback, wal = self.plain_file(CREATE, insert(1)), self.plain_file(WAL, CREATE, insert(1))
+        made = {"first": (rollback, "VACUUM INTO '{}'"), "vacuumed": (wal, "VACUUM INTO '{}'"),
+                "rollback": (rollback, ".backup {}"), "wal": (wal, ".backup {}")}
+        for name, (source, statement) in made.items():
+            for directory in self.top, primary.files:
+                command("sqlite3", source, statement.format(directory / name))
+            if name == "first":
+                self.started([self.back_up(node) for node in nodes])
+        self.succeeds(primary, "backup", "sync")
+        self.succeeds(primary, "restore", "-all", out := self.top / "out")
+        self.until_alike(primary, replica)
+        self.assertEqual(primary.names(), [ARCHIVE])
+        for name in made:
+            self.assertEqual(len({(top / name).read_bytes() for top in (self.top, primary.files, out)}), 1, name)
+        for name, mode in ("vacuumed", "DELETE"), ("rollback", "TRUNCATE"), ("wal", "WAL"):
+            with self.connect(primary, name) as db:
+                db.executescript(f"PRAGMA journal_mode={mode}; {insert(2)}")
+                self.sync(primary)
+                self.assertIn(name, primary.names())
+            until(lambda name=name: replica.position(name) == primary.position(name))
+            self.assertEqual(self.rows_in(replica.files / name), [1, 2])
+
+    def test_a_synchronous_commit_that_makes_an_export_waits_for_its_file(self) -> None:
+        nodes = primary, replica = self.nodes(shares=True, start=False)
+        self.started([node.configure(durability={"at": "commit"}) for node in nodes])
+        os.kill(keeper := keeper_of(primary), signal.SIGSTOP)
+        export = primary.spawn([primary.program, "run", "-data", primary.data, "--", "sqlite3",
+                                self.plain_file(CREATE, insert(1)), f"VACUUM INTO '{primary.files}/export'"])
+        until(lambda: self.content(primary, "export"))
+        with self.assertRaises(subprocess.TimeoutExpired):
+            export.wait(1)
+        os.kill(keeper, signal.SIGCONT)
+        self.assertEqual(export.wait(), 0)
+        content = self.content(primary, "export")
+        primary.kill()
+        until(lambda: self.content(replica, "export") == content)
 
     def test_a_database_in_roots_directory_keeps_its_owner(self):
         primary, replica = self.nodes(shares=True)
@@ -574,7 +657,7 @@ class AmongDatabases(FilesCase):
         self.addCleanup(server.kill)
         self.put(nodes, "page", b"1")
         with self.connect(primary, "app.db") as db:
-            db.execute(WAL), db.execute(CREATE)
+            db.executescript(f"{WAL}; {CREATE}")
 
             def is_answered_alone():
                 db.execute("INSERT INTO t VALUES(random())")

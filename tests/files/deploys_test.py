@@ -65,6 +65,22 @@ class BroughtFiles(DeployCase):
         self.assertEqual(self.sees(new, "-on-conflict", "file"), "new")
         self.assertEqual(self.sees(self.directory("third")), "new")
 
+    def test_a_file_that_a_power_cut_has_emptied_with_the_marker_is_no_new_version(self) -> None:
+        directory = self.directory("app", settings="whole")
+        for number, flags in enumerate(([], ["-on-conflict", "file"])):
+            node = self.service(directory)
+            self.assertEqual(self.ask(node, "backup", "sync").returncode, 0)
+            node.kill()
+            for name in "settings", ".litefs-dir":
+                (directory / name).write_text("")
+            (self.top / "boot").write_text(f"00000000-0000-4000-8000-00000000000{number}\n")
+            seen = command("unshare", "-m", "sh", "-c",
+                           f'mount --bind {self.top}/boot /proc/sys/kernel/random/boot_id && exec "$@"', "-",
+                           "env", *(f"{name}={value}" for name, value in self.variables.items()), node.program,
+                           "replicate", "-app-dir", directory, *flags, self.url, "--", "cat", directory / "settings")
+            self.assertEqual(seen, "whole")
+            (self.top / "app.started").unlink()
+
     def test_a_lone_static_node_refuses_a_replaced_directory_that_differs(self):
         node = self.with_files(self.node(http={"addr": "none"}, exec="true"))
         del node.config["lease"]["advertise-url"]
@@ -118,6 +134,7 @@ class BroughtFiles(DeployCase):
 
 class Overlap(DeployCase):
     def test_both_versions_of_a_file_reach_the_backup_whichever_is_newer(self):
+        self.variables["LITEFS_ENVIRONMENT"] = "production"
         old = self.service(self.directory("old", newer="", older=""))
         until(lambda: self.ask(old, "backup", "sync").returncode == 0)
         new = self.service(self.directory("new"))

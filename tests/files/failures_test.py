@@ -11,10 +11,10 @@ import sys
 from pathlib import Path
 
 from support.case import main
-from support.cluster import patient, primary_of
+from support.cluster import patient, primary_of, write
 from support.file_tree import tree_of
 from support.files import ARCHIVE, FilesCase, files_of, keeper_of, lost_files
-from support.node import CREATE, EXTENSION, HOLD, LITEFS, Node, insert, new_port, request, until
+from support.node import CREATE, EXTENSION, HOLD, LITEFS, WAL, Node, insert, new_port, request, until
 from support.proxied import Browser, later, listens
 from support.sandbox import NOBODY, command, without_capabilities
 
@@ -103,6 +103,32 @@ class Starts(FilesCase):
         self.restart(primary, lambda: edit(primary))
         self.assertEqual((self.content(primary, "a"), self.content(primary, "b")), (b"by node0", None))
         self.until_alike(primary, replica)
+
+    def test_a_migration_on_a_stopped_cluster_reaches_another_winner_of_the_election(self) -> None:
+        self.migrate_while_stopped(shares=True)
+
+    def test_a_migration_on_a_stopped_cluster_of_mounts_does_too(self) -> None:
+        self.way = "mount"
+        self.migrate_while_stopped(shares=False)
+
+    def migrate_while_stopped(self, shares: bool) -> None:
+        nodes = self.started(patient(self.nodes(3, "raft", start=False, shares=shares), "2s"))
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        for name in "removed", "version":
+            last = self.put(nodes, name, b"1")
+        winner, third = (node for node in nodes if node is not last)
+        for node in winner, third, last:
+            node.stop()
+        command("sqlite3", last.data / "db/app.db", insert(2))
+        command("sh", "-ec", f"cd {last.files}; printf 2 | tee version new; rm removed")
+        # The winner needs this node's vote, as the third one stays away.
+        last.configure(lease={"candidate": False}).start(wait=False)
+        self.until_ready(winner.start())
+        self.assertIs(primary_of(nodes), winner)
+        for node in winner, self.until_ready(last):
+            self.assertEqual([self.content(node, name) for name in ("version", "new", "removed")], [b"2", b"2", None])
+            self.assertEqual((self.rows_in(node.mount / "app.db"), node.lost()), ([1, 2], []))
+        self.assertEqual(lost_files(last), {})
 
     def test_a_replica_that_was_away_keeps_no_earlier_version(self):
         primary, replica = self.filled()

@@ -191,6 +191,7 @@ class Cluster(MovingCase):
             return [line.split("=")[1] for line in unit.splitlines() if line.startswith(("User=", "Group="))]
 
         site = self.existing()
+        self.assertEqual(rights(), ["litefs", "litefs"])  # root has it all
         site.chmod(0o775)
         os.chown(site, 0, 65534)
         self.assertIn("name the application's user with -user", rights())
@@ -209,6 +210,7 @@ class Containers(MovingCase):
         words = flags or ("-app-dir", directory)
         node.command = lambda _: [node.program, "replicate", *map(str, words), self.url, "--", *APP, directory,
                                   str(node.port), directory / "data/app.db"]
+        node.environment["LITEFS_ENVIRONMENT"] = "production"
         (directory / "data").mkdir(parents=True, exist_ok=True)
         node.start(wait=False)
         until(lambda: ask(node.port, "/") is not None)

@@ -116,7 +116,7 @@ class Restores(FilesCase):
         (node.files / "tenant/logo").write_text("1")
         until(lambda: "logo" in node.litefs("files", "list", "tenant").stdout)  # a sync would copy the empty file
         with contextlib.closing(sqlite3.connect(node.files / "tenant/app.db", isolation_level=None)) as db:
-            db.execute(WAL), db.execute(CREATE)
+            db.executescript(f"{WAL}; {CREATE}")
         until(lambda: node.position("tenant/app.db"))
         moment = now()
         (node.files / "tenant").rename(node.files / "moved")
@@ -127,7 +127,7 @@ class Restores(FilesCase):
     def test_all_into_a_directory(self):
         node, moment, first = self.history(shares=True)
         with contextlib.closing(sqlite3.connect(node.files / "app.db", isolation_level=None)) as db:
-            db.execute(WAL), db.execute(CREATE), db.execute(insert(1))
+            db.executescript(f"{WAL}; {CREATE}; {insert(1)}")
         sync(node)
         self.assertIn("and 4 files", node.output("restore", "-all", "-time", moment, self.top / "then"))
         self.assertEqual(tree_of(self.top / "then"), first)

@@ -79,7 +79,6 @@ class SqliteFiles(FilesCase):
         self.hand_over(self.replica)
 
     def test_a_copy_that_is_made_read_only_at_once_is_stored(self) -> None:
-        """Whether it stays a file depends on when the node looks."""
         for name, statement in ("a", "VACUUM INTO 'a'"), ("b", ".backup b"):
             self.post(f'sqlite3 ../wal "{statement}"; chmod 400 {name}')
         self.primary.kill()
@@ -185,7 +184,7 @@ class SqliteFiles(FilesCase):
                 self.assertEqual(node.position("copy"), position)
                 self.assertEqual((node.lost(), lost_files(node)), ([], {}))
 
-        self.post("sqlite3 ../wal '.backup copy'")
+        self.post("sqlite3 ../plain '.backup copy'; sqlite3 copy 'PRAGMA user_version = 1'")
         until(lambda: (position := self.primary.position("copy")) and self.replica.position("copy") == position)
         position = self.primary.position("copy")
         self.post("chmod 400 copy")

@@ -1,5 +1,6 @@
 """What can go wrong between a replica's writer, its node and the primary."""
 
+import fcntl
 import os
 import random
 import signal
@@ -15,7 +16,7 @@ from support.node import CREATE, ROWS, WAL, insert, until
 KILLS = int(os.environ.get("LITEFS_KILLS", "30"))
 # As lib/preload/protocol.h has them.
 BEGIN_REQUEST, BORROW_ANSWER = struct.pack("IIQ24x", 1, 4, 0), struct.pack("Q", 2)
-SECOND_HEADERS_CHANGE_COUNTER = 56  # in a wal-index
+SECOND_HEADERS_CHANGE_COUNTER, WRITE_LOCK_BYTE = 56, 120  # in a wal-index
 AT_RESPONSE = {"replicas": 1, "at": "response", "timeout": "10m"}
 BLOBS = "CREATE TABLE IF NOT EXISTS blobs(x)"
 
@@ -29,6 +30,18 @@ def unread_bytes(node):
     """The most that one of its peers has sent it, and that it has not read."""
     listing = subprocess.check_output(["ss", "-Htn", "state", "established", f"sport = :{node.port}"], text=True)
     return max((int(line.split()[0]) for line in listing.splitlines()), default=0)
+
+
+def has_unread_request(writer):
+    """Whether the writer has sent its node something that the node has not read."""
+    listing = subprocess.check_output(["ss", "-Hxp"], text=True)
+    return any(f"pid={writer.process.pid}," in line and line.split()[3] != "0" for line in listing.splitlines())
+
+
+def is_write_lock_exclusive(node):
+    with open(node.data / "db/app.db-shm", "rb") as index:
+        holder = fcntl.fcntl(index, fcntl.F_GETLK, struct.pack("hhqqi4x", fcntl.F_RDLCK, 0, WRITE_LOCK_BYTE, 1, 0))
+    return struct.unpack_from("h", holder) == (fcntl.F_WRLCK,)
 
 
 def is_checkpointed(node):
@@ -93,21 +106,13 @@ class Transactions(ForwardCase):
             self.assert_sound(nodes)
 
     def test_a_lone_writer_that_reads_first_has_no_conflict_after_a_checkpoint(self):
-        def has_no_conflict(way):
-            """On a starved machine, the wait for the write lock can also run out."""
+        for way in "serve", "mount", "vfs":
             nodes = self.nodes("serve", way)
             writer = self.writer(nodes[1])
-            try:
-                for statement in BLOBS, blobs(1500), insert(2):
-                    until(lambda: is_checkpointed(nodes[1]))
-                    writer.sql("BEGIN", ROWS, statement, "COMMIT")
-            except Failure as failure:
-                return self.assertEqual(str(failure), "SQLITE_BUSY")
+            for statement in BLOBS, blobs(1500), insert(2):
+                until(lambda: is_checkpointed(nodes[1]))
+                writer.sql("BEGIN", ROWS, statement, "COMMIT")
             self.assert_sound(nodes, [1, 2])
-            return True
-
-        for way in "serve", "mount", "vfs":
-            until(lambda: has_no_conflict(way))
 
     def test_threads_of_one_process_write(self):
         nodes = self.nodes("serve", "serve")
@@ -171,6 +176,35 @@ class Writers(ForwardCase):
         self.assert_fails(stalled, "SQLITE_IOERR", "COMMIT")
         self.assertEqual(self.counts(nodes[1])["refused"], 1)
         self.assert_sound(nodes, [1, 2])
+
+    def test_one_that_has_read_and_is_too_late_for_the_lent_lock_gets_it_again(self):
+        def misses_loan():
+            """False: the node has refused the writer, as the primary's turn has not come in time."""
+            before = self.counts(replica)
+            writer.sql("BEGIN", ROWS)
+            replica.freeze()
+            writer.send("sql", insert(2), "COMMIT")
+            until(lambda: has_unread_request(writer))
+            writer.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, writer.process.pid, os.WSTOPPED)
+            replica.process.send_signal(signal.SIGCONT)
+            until(lambda: any(self.counts(replica)[name] > before[name] for name in ("waits", "conflicts")))
+            until(lambda: is_write_lock_exclusive(replica))
+            writer.process.send_signal(signal.SIGCONT)
+            try:
+                writer.answer()
+            except Failure as failure:
+                self.assertGreater(self.counts(replica)["conflicts"], before["conflicts"], failure)
+                writer.sql("ROLLBACK")
+                return False
+            return True
+
+        for way in "serve", "vfs":
+            with self.subTest(way):
+                _, replica = nodes = self.nodes("serve", way)
+                writer = self.writer(replica)
+                until(misses_loan)
+                self.assert_sound(nodes, [1, 2])
 
     def test_one_that_may_only_read_gets_no_turn(self):
         _, replica = self.nodes("serve", "serve")

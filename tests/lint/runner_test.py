@@ -103,6 +103,10 @@ class Turns(ScratchCase):
     def test_all_turns_can_run_at_once(self):
         self.assertEqual(self.chosen(turn="all").stdout.splitlines(), self.ORDINARY + self.COSTLY)
 
+    def test_without_a_turn_neither_the_simulator_nor_the_stories_run(self):
+        self.assertEqual(self.chosen(turn="none").stdout.splitlines(),
+                         ["compat-stored-data", "end-to-end", "habits", "proxy application"])
+
     def test_marked_suites_run_on_request(self):
         self.assertEqual(self.chosen("--packaged", turn="3").stdout.splitlines(), [*self.ORDINARY, "package-program"])
         self.assertEqual(self.chosen("--full").stdout.splitlines(), [*self.ORDINARY, *self.COSTLY, *self.MARKED])

@@ -1,4 +1,6 @@
 // What a candidate makes of the answers of other nodes, and what a commit makes of their acknowledgements.
+#include <locale>
+
 #include "node/authority/decide.h"
 #include "node/authority/ranking.h"
 #include "node/primary/followers.h"
@@ -64,6 +66,19 @@ TEST_CASE("a roster is read as it was written, and a damaged line is named") {
   CHECK(Roster::parse("epoch 2 1\n").value().epoch == Epoch{2});
   CHECK(Roster::parse("litefs-roster 2\nepoch 2 1\n").error().code() == ErrorCode::kUnsupported);
   CHECK(Roster::parse("voter xyz\n").error().message().find("voter_xyz") != std::string::npos);
+  CHECK(Roster::parse("no list at all\n").error().code() == ErrorCode::kCorrupt);
+}
+
+TEST_CASE("a roster is read alike if the application's locale separates thousands by a space") {
+  struct French : std::numpunct<char> {
+    char do_thousands_sep() const override { return ' '; }
+    std::string do_grouping() const override { return "\3"; }
+  };
+  const Roster roster = three_voters(true);
+  const std::locale before = std::locale::global(std::locale(std::locale::classic(), new French));
+  const Result<Roster> read = Roster::parse(roster.text());
+  std::locale::global(before);
+  CHECK((read.ok() && read.value() == roster));
 }
 
 TEST_CASE("each database is fetched from the node that has come furthest with it") {

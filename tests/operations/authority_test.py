@@ -23,6 +23,12 @@ class AuthorityCase(BackupCase):
         (node.data / "db").mkdir(parents=True)
         self.plain_file(CREATE, insert(row)).rename(node.data / "db/app.db")
 
+    def node(self, **sections):
+        """Each is on a machine of its own, which remembers that its cluster has begun."""
+        node = super().node(**sections)
+        node.environment["XDG_STATE_HOME"] = str(node.directory / "state")
+        return node
+
     def launch(self, *nodes):
         for node in nodes:
             node.start(wait=False)
@@ -52,7 +58,44 @@ class FirstStart(AuthorityCase):
             node.until_rows([1])
         self.assertEqual(primary_of(nodes).status()["cluster_id"][:8], ID[:8])
         self.assertIn("leads because it has", primary_of(nodes).litefs("status").stdout)
-        until(lambda: "first-data is still set" in primary_of(nodes).litefs("doctor").stdout)
+
+    def until_beginning_is_noted(self, node):
+        until((node.directory / f"state/litefs-clusters/{ID}/begun").exists)
+
+    def test_machines_without_their_volumes_do_not_begin_again(self):
+        nodes = self.three("any")
+        self.launch(*nodes)
+        write(nodes, "app.db", WAL, CREATE, insert(1))
+        for node in nodes:
+            node.until_rows([1])
+            self.until_beginning_is_noted(node)
+        for node in nodes:
+            node.kill()
+        volumes = [node.data.rename(node.directory / "volume") for node in nodes]
+        self.launch(*nodes)
+        self.until_told(nodes, "this cluster has run before")
+        for node in nodes:
+            self.assertNotEqual(node.status()["role"], "primary")
+        for node, volume in zip(nodes, volumes):
+            self.wipe(node)
+            volume.rename(node.data)
+        self.launch(*nodes)
+        self.assertEqual(write(nodes, "app.db", insert(2)).sql("app.db", ROWS), [(1,), (2,)])
+
+    def test_a_lone_node_begins_once_and_only_if_it_can_remember_that(self):
+        node = self.node(cluster={"id": ID, "first-data": "any"})
+        node.data.mkdir(exist_ok=True)
+        # The state directories are files, or read-only.
+        (node.directory / "state").touch(), (node.data.parent / "litefs-clusters").touch()
+        node.environment |= {"HOME": "", "STATE_DIRECTORY": str(node.data)}
+        node.prefix = ["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o ro none /var/lib; exec "$@"', "sh"]
+        self.assertEqual((node.start(wait=False).end(), node.logged("could not remember") > 0), (1, True))
+        node.environment["STATE_DIRECTORY"] += f":{node.directory}/state"
+        (node.directory / "state").unlink()
+        node.environment["XDG_STATE_HOME"] = ""
+        self.until_beginning_is_noted(node.start())
+        self.wipe(node)
+        self.assertEqual((node.start(wait=False).end(), node.logged("has run before") > 0), (1, True))
 
     def test_the_files_of_the_named_node_win(self):
         nodes = self.three("the first")
@@ -72,6 +115,7 @@ class FirstStart(AuthorityCase):
         survivor.stop()
         for node in first, second:
             self.wipe(node)
+            shutil.rmtree(node.directory / "state", ignore_errors=True)  # as on a new machine
         self.bring(first, 1)
         self.launch(first, second)
         self.until_told([first, second], survivor.url + " alone")
@@ -93,6 +137,7 @@ class FirstStart(AuthorityCase):
             for node in nodes if row == 1 else ():
                 node.stop()
                 node.data.rename(self.top / f"{node.name}.volume")
+                shutil.rmtree(node.directory / "state", ignore_errors=True)  # as on a new machine
         for node in *nodes, *nodes:
             make_primary(node)
         for node in nodes:
@@ -301,7 +346,7 @@ class StaticLease(AuthorityCase):
         first, second = nodes = Cluster([self.back_up(self.node(), restore_if_empty=True) for _ in range(2)])
         for node in nodes:
             node.configure(lease={"advertise-url": f"http://localhost:{first.port}"})
-        first.configure(http={"addr": f"0.0.0.0:{first.port}"})
+        first.configure(http={"addr": f"0.0.0.0:{first.port}"}, security={"insecure": True})
         start_all(nodes)[0].write("app.db", WAL, CREATE, insert(1))
         second.until_rows([1])
         for node in second, first:

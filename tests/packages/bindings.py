@@ -33,10 +33,10 @@ def new_directory(add_cleanup):
 
 
 def copy_manual(page, program):
-    """Writes the first program of a manual page, and its configuration beside it, with a free port."""
+    """Writes the first program of a manual page, and its configuration beside it."""
     blocks = re.findall(r"(?:^    .*\n\n?)+", (TOP / page).read_text(), re.MULTILINE)
     _, config, text = map(textwrap.dedent, blocks[:3])
-    program.with_name("litefs.yml").write_text(config.replace("addr: 127.0.0.1:20202", "addr: 127.0.0.1:0"))
+    program.with_name("litefs.yml").write_text(config)
     program.write_text(text)
 
 

@@ -217,7 +217,8 @@ class Single(Deployment):
         self.build(DEPLOY / "single")
 
     def run_new(self, number=21, **variables):
-        return self.start(number, environment={**self.secrets, "BACKUP_URL": self.minio.url(self.prefix), **variables})
+        return self.start(number, environment={**self.secrets, "BACKUP_URL": self.minio.url(self.prefix),
+                                               "LITEFS_ENVIRONMENT": "production", **variables})
 
     def test_the_data_outlives_each_container(self):
         node = self.run_new()

@@ -154,6 +154,18 @@ class Routing(ProxyCase):
         primary.stop()
         until(lambda: ask(replica, "/litefs/health").status == 503)
 
+    def test_a_replica_that_is_cut_off_serves_no_reads_past_the_lag_unless_that_is_allowed(self):
+        primary, bounded, unbounded = nodes = self.proxied(3, start=False)
+        bounded.configure(proxy={"max-lag": "500ms"})
+        unbounded.configure(proxy={"max-lag": "0"})
+        start_all(nodes)
+        until(lambda: ask(bounded, "/").node == bounded.name)
+        primary.kill()
+        until(lambda: ask(bounded, "/litefs/health").text == "Replication lag exceeded\n")
+        self.assertEqual((ask(bounded, "/").status, ask(unbounded, "/").node), (503, unbounded.name))
+        primary.start()
+        until(lambda: ask(bounded, "/").node == bounded.name)
+
     def test_a_node_is_healthy_only_while_its_application_listens(self):
         node, = self.proxied(1, app=None)
         response = ask(node, "/litefs/health")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
-from support.node import CREATE, WAL, until
+from support.node import CREATE, ROWS, WAL, until
 from support.proxied import APPS, ProxyCase, ask, later
 
 # A copy takes a lock, which it and its daemon keep until they are dead. One that finds it taken leaves `overlap`.
@@ -46,7 +46,8 @@ class Standby(ProxyCase):
                 node.config["lease"]["raft"]["election-timeout"] = "1s"
             self.addCleanup(self.stop, node)
         start_all(nodes)
-        write(nodes, "app.db", WAL, CREATE)
+        # A primary whose application fails hands off at once, and a file that it creates just then is not replicated.
+        until(lambda: write(nodes, "app.db", WAL, CREATE) and all(node.read("app.db", ROWS) == [] for node in nodes))
         self.addCleanup(lambda: self.assertFalse((self.top / "overlap").exists()))
         return nodes
 
@@ -95,10 +96,10 @@ class Standby(ProxyCase):
 
     def test_another_node_takes_over_from_an_application_that_keeps_failing(self):
         def items(node, own):
-            return [{"cmd": f"test -e {node.directory}/sound", "if-primary": True, "restart-delay": "10ms"}, *own]
+            """The last node is sound from its start, as a node that has failed once is passed over for minutes."""
+            return [{"cmd": f"test {node.name} = node2", "if-primary": True, "restart-delay": "10ms"}, *own]
 
         nodes = self.standbys(items=items)
-        (nodes[2].directory / "sound").touch()
         self.assertEqual(self.add(nodes[0], 1).node, nodes[2].name)
         for node in nodes:
             node.end(signal.SIGTERM)  # with the exit code of its application

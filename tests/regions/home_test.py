@@ -63,6 +63,7 @@ class EachLease(BackupCase):
         self.returns(*(self.back_up(self.node(lease=BUCKET)) for _ in range(2)))
 
     def test_a_bucket_without_ports(self):
+        self.variables["LITEFS_ENVIRONMENT"] = "production"
         self.returns(*(self.back_up(self.node(lease=BUCKET, http={"addr": "none"})) for _ in range(2)))
 
 

@@ -181,7 +181,7 @@ class ReadThatWrites(ProxyCase):
         primary, writer, behind = nodes = self.proxied(3, start=False, app=None, **{"replica-writes": "forward"})
         for node in nodes:
             node.configure(exec=f"node {APPS}/app.js {node.app_port} {node.name} {node.mount}", proxy={"db": "*"})
-        behind.configure(proxy={"position-timeout": "100ms"})
+        behind.configure(proxy={"position-timeout": "100ms", "max-lag": "0"})
         start_all(nodes)
         browser = Browser()
         browser.sql(primary, f"{WAL}; {CREATE}; {insert(1)}")

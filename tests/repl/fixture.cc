@@ -275,7 +275,11 @@ void TestPrimary::spill(const std::string& name, const std::vector<Pgno>& pgnos)
     const size_t random_bytes = pgno % 2 == 0 ? page.size() : 3000 + random_() % 500;
     for (size_t i = 0; i < random_bytes; i += 8) store_le64(page.data() + i, random_());
     const auto frame = std::find_if(frames.begin(), frames.end(), [&](const auto& one) { return one.first == pgno; });
-    (frame == frames.end() ? frames.emplace_back() : *frame) = {pgno, std::move(page)};
+    if (frame == frames.end()) {
+      frames.emplace_back(pgno, std::move(page));
+    } else {
+      frame->second = std::move(page);
+    }
   }
   thread_.loop().post([this, name] { server_->spilled(name); });
 }

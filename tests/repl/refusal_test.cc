@@ -104,6 +104,39 @@ class RawPeer {
   std::unique_ptr<Stream> stream_;
 };
 
+// Welcomes each peer, says these frames, and nothing else.
+class RawPrimary {
+ public:
+  explicit RawPrimary(const Bytes& frames = {}) {
+    const auto greet = [this, frames](std::unique_ptr<Stream> stream) {
+      Bytes bytes(wire::kPreface, wire::kPreface + sizeof wire::kPreface);
+      wire::Welcome{.cluster_id = 7, .node = NodeId{1}, .epoch = Epoch{1}, .hostname = "", .url = ""}.append_to(bytes);
+      bytes.insert(bytes.end(), frames.begin(), frames.end());
+      stream->write(std::move(bytes));
+      stream->start({});
+      streams_.push_back(std::move(stream));
+    };
+    address_ = thread_.call([&] {
+      listener_ = thread_.loop().listen("127.0.0.1:0", greet).value();
+      return listener_->address();
+    });
+  }
+  ~RawPrimary() {
+    thread_.call([this] {
+      listener_.reset();
+      streams_.clear();
+    });
+  }
+
+  const std::string& address() const { return address_; }
+
+ private:
+  LoopThread thread_;
+  std::unique_ptr<Listener> listener_;
+  std::vector<std::unique_ptr<Stream>> streams_;
+  std::string address_;
+};
+
 wire::Hello stranger() { return {.cluster_id = 7, .node = NodeId{9}, .epoch = Epoch{1}, .hostname = "raw", .url = ""}; }
 
 }  // namespace
@@ -359,35 +392,35 @@ TEST_CASE("a replica that falls silent is dropped, one that sends heartbeats sta
 }
 
 TEST_CASE("a replica leaves a primary that falls silent, and tries again") {
-  // A primary that welcomes and then stands still, as a stopped process would.
-  LoopThread thread;
-  std::unique_ptr<Listener> listener;
-  std::vector<std::unique_ptr<Stream>> streams;
-  std::string address = thread.call([&] {
-    listener =
-        thread.loop()
-            .listen("127.0.0.1:0",
-                    [&](std::unique_ptr<Stream> s) {
-                      Bytes bytes(wire::kPreface, wire::kPreface + sizeof wire::kPreface);
-                      wire::Welcome{.cluster_id = 7, .node = NodeId{1}, .epoch = Epoch{1}, .hostname = "", .url = ""}
-                          .append_to(bytes);
-                      s->write(std::move(bytes));
-                      s->start({});
-                      streams.push_back(std::move(s));
-                    })
-            .value();
-    return listener->address();
-  });
-  {
-    TestReplica replica({.connector = {.times = quick_times(), .backoff_min_ms = 10, .backoff_max_ms = 50}});
-    replica.follow(address);
-    CHECK(replica.wait([&] { return replica.ended >= 1 && replica.sessions >= 2; }));
-    CHECK(replica.wait([&] { return replica.error.find("nothing heard") != std::string::npos; }));
+  RawPrimary primary;  // it stands still, as a stopped process would
+  TestReplica replica({.connector = {.times = quick_times(), .backoff_min_ms = 10, .backoff_max_ms = 50}});
+  replica.follow(primary.address());
+  CHECK(replica.wait([&] { return replica.ended >= 1 && replica.sessions >= 2; }));
+  CHECK(replica.wait([&] { return replica.error.find("nothing heard") != std::string::npos; }));
+}
+
+TEST_CASE("a replica takes as many databases as a node can have, and no more") {
+  for (const bool are_begun : {false, true}) {
+    for (const uint32_t count : {wire::kDatabasesMax, wire::kDatabasesMax + 1}) {
+      std::vector<wire::DatabaseHeld> listed;
+      Bytes bytes;
+      for (uint32_t i = 1; i <= count; ++i) {
+        const std::string name = std::to_string(i);
+        if (are_begun) wire::Database{.stream_id = i, .name = name, .id = DatabaseId{i}}.append_to(bytes);
+        if (!are_begun) listed.push_back({name, DatabaseId{i}, {}});
+      }
+      wire::append_databases_held(listed, bytes);
+      wire::Goodbye{.reason = wire::GoodbyeReason::kFailed, .text = "all is said", .new_primary_url = ""}.append_to(
+          bytes);
+      RawPrimary primary(bytes);
+      const int64_t never_ms = test_wait_ms();
+      TestReplica replica(
+          {.connector = {.times = {.dead_peer_ms = never_ms}, .backoff_min_ms = never_ms, .backoff_max_ms = never_ms}});
+      replica.follow(primary.address());
+      const char* const why = count == wire::kDatabasesMax ? "all is said" : "more than 100000 databases";
+      CHECK(replica.wait([&] { return replica.error.contains(why); }));
+    }
   }
-  thread.call([&] {
-    listener.reset();
-    streams.clear();
-  });
 }
 
 TEST_CASE("a node that connects again replaces its first connection") {

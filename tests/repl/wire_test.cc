@@ -291,7 +291,7 @@ TEST_CASE("a reader that expects the preface refuses anything else at its first 
 TEST_CASE("ten thousand databases travel in pages") {
   std::vector<wire::DatabaseHeld> held;
   for (int i = 0; i < 10000; ++i) {
-    held.push_back({.name = "directory/" + std::string(static_cast<size_t>(i % 500), 'x') + std::to_string(i),
+    held.push_back({.name = "directory/" + std::string(static_cast<size_t>(i % 240), 'x') + std::to_string(i),
                     .id = DatabaseId{static_cast<uint64_t>(i) + 1},
                     .position = kPosition});
   }
@@ -307,6 +307,28 @@ TEST_CASE("ten thousand databases travel in pages") {
   });
   CHECK(seen == held.size());
   CHECK(last);
+}
+
+TEST_CASE("no name is longer, and no epoch is higher, than a node can have") {
+  const auto is_taken = []<class F>(const F& frame) {
+    Bytes bytes;
+    frame.append_to(bytes);
+    return F::parse(ByteView(bytes).subspan(wire::kFrameHeaderBytes)).ok();
+  };
+  for (const size_t size : {255, 256}) {
+    const std::string name(size, 'a');
+    CHECK(is_taken(wire::DatabasesHeld{.databases = {{name, DatabaseId{1}, kPosition}}}) == (size == 255));
+  }
+  for (const Epoch epoch : {Epoch{kEpochMax}, Epoch{kEpochMax + 1}, Epoch{UINT64_MAX}}) {
+    const bool is_real = epoch.value == kEpochMax;
+    CHECK(is_taken(wire::Hello{.node = NodeId{2}, .epoch = epoch, .hostname = "", .url = ""}) == is_real);
+    for (const auto field : {&wire::Welcome::epoch, &wire::Welcome::seen, &wire::Welcome::synced}) {
+      wire::Welcome welcome{.cluster_id = 7, .node = NodeId{1}, .epoch = Epoch{1}, .hostname = "", .url = ""};
+      welcome.*field = epoch;
+      CHECK(is_taken(welcome) == is_real);
+    }
+    CHECK(is_taken(wire::DatabaseWanted{{"a", DatabaseId{1}, {epoch, TxId{1}, Checksum{1}}}}) == is_real);
+  }
 }
 
 TEST_CASE("a small record costs seven bytes on the wire") {

@@ -16,9 +16,9 @@ void start_with(Nodes& nodes, const std::string& durability) {
     nodes.write("PRAGMA journal_mode=" + mode + "; CREATE TABLE IF NOT EXISTS t(v)", mode);
   }
   for (const std::string& mode : kModes) nodes.check_same(mode);
-  nodes.stop(0);
+  for (size_t node = 0; node < nodes.cluster.size(); ++node) nodes.stop(node);
   nodes.configure_all_static("durability: {" + durability + "}");
-  nodes.start(0);
+  nodes.start_all();
   nodes.wait_for(0, "peers[" + std::to_string(nodes.cluster.size() - 2) + "].hostname", "node");
 }
 
@@ -180,7 +180,7 @@ TEST_CASE("a commit in doubt that the next primary does not have is dropped, and
   CHECK(writer.try_sql(kOneMore).error != 0);
   nodes.freeze(0);
   nodes.kill9(1);
-  nodes.configure_static(1, "");
+  nodes.configure_static(1, "durability: {level: async}");
   nodes.start(1);
   nodes.insist(1, {"promote", "--force"});
   nodes.open(1, "wal").sql("INSERT INTO t VALUES('new')");

@@ -243,7 +243,7 @@ class ComputedValues(SchemaCase):
                     CREATE TABLE other(x); CREATE INDEX j ON other(lower(x)); INSERT INTO other VALUES('a')""")
         mistake = self.commit("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 2")
         self.commit("UPDATE t SET x = 'aaa'; INSERT INTO other VALUES('b')")
-        self.ask("undo", mistake, "-apply")
+        self.ask("undo", mistake, "-apply", "-skip-conflicts", code=3)
         self.assertEqual(self.application("", "SELECT y FROM t ORDER BY id"), ["3.0", "2.0"])
         self.assertEqual(self.application("", "PRAGMA integrity_check"), ["ok"])
 

@@ -132,17 +132,17 @@ class UndoBesideTriggers(PastCase):
     def test_a_value_from_several_columns_is_not_mixed_of_old_and_new(self):
         wrong, edit = "UPDATE post SET title=NULL", "UPDATE post SET {}='new' WHERE id=1".format
         self.stories(after("UPDATE OF title, body ON post", "UPDATE post SET at = title || body WHERE id = new.id"),
-                     (wrong, edit("body"), 1), (wrong, edit("title"), 3), (wrong, edit("n"), 0))
+                     (wrong, edit("body"), 1), (wrong, edit("title"), 3), (wrong, edit("n"), 3))
         self.stories(index("ifnull(new.title, '') || new.body"), (wrong, edit("body"), 1), (wrong, edit("title"), 3))
         self.stories(index("new.title", "WHERE new.shown"), ("UPDATE post SET shown=0", edit("title"), 1),
-                     ("UPDATE post SET shown=0", edit("body"), 0))
+                     ("UPDATE post SET shown=0", edit("body"), 3))
 
     def test_a_row_that_counts_its_own_edits_is_undone_by_column(self):
         wrong = "UPDATE post SET title='wrong'"
         self.stories("ALTER TABLE post ADD updated_at;"
                      + after("UPDATE OF title, body ON post",
                              "UPDATE post SET n = n + 1, updated_at = 1e9 + length(new.body) WHERE id = new.id"),
-                     (wrong, "UPDATE post SET body='new' WHERE id=1", 0), (wrong, "DELETE FROM post WHERE id=1", 3))
+                     (wrong, "UPDATE post SET body='new' WHERE id=1", 3), (wrong, "DELETE FROM post WHERE id=1", 3))
 
     def test_a_counter_or_index_that_was_filled_from_wrong_rows_stops_the_undo(self):
         recount = "UPDATE post SET n = (SELECT count(*) FROM vote WHERE post = post.id)"

@@ -163,18 +163,45 @@ class Undo(PastCase):
                 self.assertIn("would spoil a foreign key", self.refused(mistake, "-skip-conflicts"))
                 self.ask("undo", mistake, later, "-apply")
         self.assertIn("must name notes too", self.refused(self.commit(swap), "-table", "users"))
-        for wrong in "name=name || id", "name='x', code=NULL":
-            mistake = self.commit(f"UPDATE users SET {wrong}")
-            self.commit(note)
-            self.ask("undo", mistake, "-apply")
-        # A refill looks like an update of all columns, so the owner decides.
-        for later in note, "UPDATE users SET on_=0 WHERE id=2":
-            self.commit("DELETE FROM notes;" + start)
-            mistake = self.commit(refill("cy", 5, "di", 6))
-            self.commit(later)
-            self.assertRegex(self.refused(mistake), "another row's|has written it since")
-            self.ask("undo", mistake, "-apply", "-skip-conflicts", code=3)
-            self.assertEqual(self.select("SELECT name FROM users WHERE id=1"), [("ann",)])
+
+    def test_a_changed_row_is_never_taken_for_the_same_one_without_a_conflict(self):
+        kinds = {"a": "(k INTEGER PRIMARY KEY, x, y)", "b": "(k INTEGER PRIMARY KEY AUTOINCREMENT, x, y)",
+                 "c": "(k TEXT PRIMARY KEY, x, y)", "d": "(k PRIMARY KEY, x, y) WITHOUT ROWID"}
+        self.begin(";".join(f"CREATE TABLE {name}{kind}; CREATE TABLE of_{name}(k REFERENCES {name})"
+                            for name, kind in kinds.items()))
+
+        def on_all(script):
+            return self.commit("PRAGMA defer_foreign_keys=ON;" + ";".join(script.replace("@", name) for name in kinds))
+
+        def doubted(*words):
+            done = json.loads(self.primary.litefs("undo", "app.db", *words, "-apply", "-json").stdout)
+            self.assertFalse(done["committed"])
+            return sorted(each["table"][-1] for each in done["conflicts"] if "other row" in each["why"])
+
+        start = "DELETE FROM of_@; DELETE FROM @; INSERT INTO @ VALUES(1, 'admins', 0), (2, 'staff', 0)"
+        refill, join = "DELETE FROM @ WHERE k=1; INSERT INTO @ VALUES(1, 7, 0)", "INSERT INTO of_@ VALUES(1)"
+        for later in join, "UPDATE @ SET y=1 WHERE k=1":
+            on_all(start)
+            mistake = on_all(refill)
+            on_all("INSERT INTO of_@ VALUES(2); UPDATE @ SET y=1 WHERE k=2")
+            self.assertIn("no conflicts", self.ask("undo", mistake))
+            on_all(later)
+            self.assertEqual(doubted(mistake), [*kinds])
+        self.assertIn("takes it for the same row", self.refused(mistake))
+        self.undo_both_ways(mistake, code=3)
+        self.assertEqual(self.select("SELECT x, y FROM a ORDER BY k"), [("admins", 1), ("staff", 1)])
+        on_all(f"{start}; {join}")
+        mistake = on_all("DELETE FROM of_@")
+        on_all("UPDATE @ SET y=1 WHERE k=2")
+        self.assertIn("no conflicts", self.ask("undo", mistake))
+        on_all(refill)
+        self.assertEqual(doubted(mistake), [*kinds])
+        self.undo_both_ways(mistake, code=3)
+        self.assertEqual(self.select("SELECT k FROM of_a"), [(1,)])
+        on_all(f"{start}; {join}")
+        mistake = on_all(f"DELETE FROM of_@; {refill}")
+        self.assertEqual(doubted(mistake, "-table", "of_a") + doubted(mistake, "-table", "b"), ["a", "b"])
+        self.ask("undo", mistake, "-apply")
 
     def test_a_bulk_update_of_texts_is_undone_beside_later_writes(self):
         self.begin("""CREATE TABLE tags(id INTEGER PRIMARY KEY, name); INSERT INTO tags(name) VALUES('red'), ('blue');
@@ -195,7 +222,7 @@ class Undo(PastCase):
                 mistake = self.commit(f"UPDATE {wrong}")
                 self.commit(f"INSERT INTO links VALUES(1, 1, 1); UPDATE users SET active={turn} WHERE id=2;"
                             f"UPDATE posts SET seen={turn} WHERE id=2")
-                self.ask("undo", mistake, "-apply")
+                self.ask("undo", mistake, "-apply", "-skip-conflicts", code=3)
                 self.assertEqual(self.select(texts), right)
                 self.assertEqual(self.select("SELECT active, seen FROM users JOIN posts USING(id) WHERE id=2"),
                                  [(turn, turn)])
@@ -299,7 +326,7 @@ class Undo(PastCase):
                        f"{numbers(3)} INSERT INTO t SELECT i, 'old', 5, '2026-01-01' FROM n")
             mistake = self.commit("UPDATE t SET name='x', price=0, updated_at='2026-01-02'")
             self.commit("UPDATE t SET updated_at='2026-01-03' WHERE k<3")
-            self.assertIn("no conflicts", self.ask("undo", mistake))
+            self.assertNotIn("its column", self.refused(mistake))
             self.commit("UPDATE t SET name='new' WHERE k=1")
             self.assertIn("has written its column name", self.refused(mistake))
             self.undo_both_ways(mistake, code=3)
@@ -456,7 +483,7 @@ class Undo(PastCase):
                 self.assert_consistent()
                 if done.returncode == 1:
                     self.assertEqual(content_of(self.db), wrong)
-                elif all("its column" in why for why in whys):
+                elif all(re.search("its column|may (be|have been) another row", why) for why in whys):
                     self.assertEqual(content_of(self.db), content_of(judge))
                 for name in KEYED if done.returncode != 1 else ():
                     now, right = ([x for x, in db.execute(f"SELECT x FROM {name}")] for db in (self.db, judge))

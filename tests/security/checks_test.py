@@ -54,13 +54,13 @@ class Files(SecureCase):
         node.configure(http={"addr": f":{node.port}"})
         for security, pattern in (({"insecure": True}, ""), ({"secret": self.secret}, ""),
                                   ({"secret": self.secret, "accept-plain": True}, "warning: .*accept-plain is.*"),
-                                  ({}, f"warning: security: {RISK}.*LITEFS_SECRET.*")):
+                                  ({}, f"warning: security: the node does not start .*{RISK}.*LITEFS_SECRET.*")):
             node.config["security"] = security
             self.checks(node, 0, pattern)
-        self.assertRegex(doctor(node), f"^security warning: {RISK}")
-        node.start()
+        self.assertRegex(doctor(node), f"^security warning: the node does not start .*{RISK}")
+        node.configure(security={"secret": self.secret, "accept-plain": True}).start()
         self.assertEqual((doctor(node).count(RISK), node.litefs("doctor").returncode, node.logged(RISK)), (1, 0, 1))
-        self.assertIn("\nlitefs_tls_enabled 0\n", node.request("/metrics").text)
+        self.assertIn("\nlitefs_tls_enabled 1\n", node.request("/metrics").text)
         self.assertIn("\nlitefs_port_unprotected 1\n", node.request("/metrics").text)
 
     def test_a_secret_file_is_read_as_at_a_start(self):

@@ -151,7 +151,7 @@ class Credential(ProxyCase, SecureCase):
         token, trust = replica.token("metrics"), replica.trust()
         self.assertEqual([node.https("/metrics", token).status for node in (replica, primary)], [200, 401])
         for flags in (), ("-data", replica.data):
-            self.assertIn("only for the roles", replica.litefs("token", "new", "-role", "admin", *flags).stderr)
+            self.assertIn("makes no token", replica.litefs("token", "new", "-role", "admin", *flags).stderr)
         self.assertIn("on a voter", replica.litefs("token", "revoke", token).stderr)
         refused = replica.litefs("status", "-url", primary.url)
         self.assertEqual(refused.returncode, 1)

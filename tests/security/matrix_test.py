@@ -23,7 +23,7 @@ from support.secured import Authority, SecureCase, credential_of, new_secret
 
 DATABASE, CONTENT = "payroll.db", "what-the-boss-earns"
 NAMES = f"{DATABASE}|{CONTENT}|node\\d"
-ROLES = ("anyone", "metrics", "read", "admin")
+ROLES = ("anyone", "metrics", "status", "read", "admin")
 METHODS = ("GET", "HEAD", "POST", "DELETE", "PUT")
 READS = {"GET": 200, "HEAD": 200}
 
@@ -33,26 +33,26 @@ ROUTES = {
     "/healthz": Route("anyone", READS),
     "/readyz": Route("anyone", READS),
     "/metrics": Route("metrics", READS),
-    "/info": Route("read", READS),
-    "/status": Route("read", READS),
-    "/databases": Route("read", READS),
-    "/databases/{name}": Route("read", READS),
-    "/databases/{name}/wait": Route("read", READS, "?txid=1"),
+    "/info": Route("status", READS),
+    "/status": Route("status", READS),
+    "/databases": Route("status", READS),
+    "/databases/{name}": Route("status", READS),
+    "/databases/{name}/wait": Route("status", READS, "?txid=1"),
     "/databases/{name}/changes": Route("read", {"GET": 404, "HEAD": 404, "POST": 404}, "?failing=true"),
     "/position": Route("read", READS, f"?name={DATABASE}"),
-    "/changes": Route("read", READS),
-    "/events": Route("read", READS),
+    "/changes": Route("status", READS),
+    "/events": Route("status", READS),
     "/export": Route("read", READS, f"?name={DATABASE}"),
-    "/overview": Route("read", READS),
-    "/": Route("read", READS),
-    "/page.css": Route("read", READS),
-    "/page.js": Route("read", READS),
-    "/openapi.json": Route("read", READS),
+    "/overview": Route("status", READS),
+    "/": Route("status", READS),
+    "/page.css": Route("status", READS),
+    "/page.js": Route("status", READS),
+    "/openapi.json": Route("status", READS),
     "/promote": Route("admin", {"POST": 200}),
     "/handoff": Route("admin", {"POST": 500}, "?nodeID=nobody"),
     "/app": Route("admin", {"POST": 409}, "?action=restart"),
     "/import": Route("admin", {"POST": 200}, "?name=imported.db"),
-    "/cluster": Route("read", READS),
+    "/cluster": Route("status", READS),
     "/cluster/change": Route("admin", {"POST": 409}, "?action=init"),
     "/verify": Route("admin", {"POST": 200}),
     "/delete": Route("admin", {"POST": 404}, "?name=none.db"),
@@ -174,6 +174,7 @@ class Callers(SecureCase):
             "revoked": (secure, revoked, "anyone", "has been revoked"),
             "a node's certificate": (tls(node, "litefs", certificate), None, "anyone", "this needs 'Authorization"),
             "metrics": (secure, node.token("metrics"), "metrics", None),
+            "status": (secure, node.token("status"), "status", None),
             "read": (secure, node.token("read"), "read", None),
             "admin": (secure, admin, "admin", None),
             "local socket": (local(node), None, "admin", None),

@@ -1,14 +1,18 @@
-"""What a program with the preloaded library can do to a database that it has to itself, as on plain SQLite."""
+"""What a program can do to a database that it has to itself, as on plain SQLite."""
 
 import contextlib
+import itertools
 import json
 import os
+import shutil
 import signal
 import sqlite3
 import subprocess
 import sys
 import textwrap
+from pathlib import Path
 
+from support import sandbox
 from support.case import ServeCase, main
 from support.cluster import primary_of
 from support.node import CREATE, ROWS, WAL, insert, state_of, until
@@ -23,6 +27,11 @@ def sql(file, *statements):
     with contextlib.closing(sqlite3.connect(file, isolation_level=None, timeout=3600)) as db:
         return [[value for value, *_ in db.execute(statement)] for statement in statements][-1]
 """
+
+
+def has_file_lease(node):
+    inode = f":{(node.mount / 'app.db').stat().st_ino} "
+    return any("LEASE" in line and inode in line for line in Path("/proc/locks").read_text().splitlines())
 
 
 class Preloaded(ServeCase):
@@ -136,6 +145,65 @@ class LastClose(ServeCase):
         writer.process.stdin.close()
         self.assertEqual(writer.process.wait(), 0)
         self.assertEqual(primary.start().sql("app.db", ROWS), [(1,), (2,)])
+
+
+class CloseWithoutLibrary(ServeCase):
+    """The node's syncs are slow, so a copy that did not wait would come before the checkpoint."""
+
+    def commit_until_opens_wait(self, node):
+        """Answers the last row. A starved test can miss the wait, and then commits again."""
+        for row in itertools.count(2):
+            node.sql("app.db", insert(row))
+            until(lambda: has_file_lease(node) or (node.mount / "app.db-wal").stat().st_size == 0)
+            if has_file_lease(node):
+                return row
+
+    def test_a_copy_of_the_file_waits_for_the_last_commit_also_after_a_restart(self):
+        primary, replica = self.pair()
+        primary.stop()
+        self.slow_down(primary.start(), "fdatasync,fsync")
+        last = self.commit_until_opens_wait(primary)
+        shutil.copyfile(primary.mount / "app.db", self.top / "copy.db")
+        self.assertEqual(self.rows_in(self.top / "copy.db"), list(range(1, last + 1)))
+        self.assert_same([primary, replica])
+
+    def test_root_in_a_container_blocks_and_unblocks_the_opens_of_another_users_file(self):
+        primary, _ = self.pair()
+        primary.stop()
+        os.chown(primary.mount / "app.db", sandbox.NOBODY, sandbox.NOBODY)
+        primary.prefix, primary.serve_user = ["setpriv", "--bounding-set=-lease"], None
+        self.slow_down(primary.start(), "fdatasync,fsync")
+        self.commit_until_opens_wait(primary)
+        until(lambda: not has_file_lease(primary))  # the kernel ends a file lease only after an open
+
+    def test_a_rotated_file_has_its_last_commit_and_the_next_file_is_replicated(self):
+        primary, replica = self.pair()
+        self.slow_down(primary, "fdatasync,fsync")
+        last = self.commit_until_opens_wait(primary)
+        (primary.mount / "app.db").rename(self.top / "rotated.db")
+        primary.sql("app.db", WAL, CREATE, insert(-1))
+        self.assertEqual(self.rows_in(self.top / "rotated.db"), list(range(1, last + 1)))
+        replica.until_rows([-1])
+
+    def test_a_database_goes_on_if_its_index_is_removed_before_the_checkpoint(self):
+        primary, replica = self.pair()
+        self.slow_down(primary, "fdatasync,fsync")
+        with open(primary.mount / "app.db", "rb"):  # keeps the node from a file lease
+            primary.sql("app.db", insert(2))
+            (primary.mount / "app.db-shm").unlink()
+        until((primary.mount / "app.db-shm").exists)
+        primary.sql("app.db", insert(3))
+        replica.until_rows([1, 2, 3])
+
+    def test_a_file_that_is_copied_over_it_is_the_database(self):
+        primary, replica = self.pair()
+        other = self.plain_file(WAL, CREATE, insert(77))
+        self.slow_down(primary, "fdatasync,fsync")
+        self.commit_until_opens_wait(primary)
+        shutil.copyfile(other, primary.mount / "app.db")
+        replica.until_rows([77])
+        primary.litefs("verify")  # tells of the overwrite once
+        self.assert_same([primary, replica])
 
 
 class ExclusiveLocking(Preloaded):

@@ -357,9 +357,11 @@ class Serve(Stories, Case):
         delete_and_expect("b", 3, ["b"])
         node.write("small", CREATE)
         until(lambda: node.position("small"))
+        for name in "a", "large", "b":  # later, that would make room
+            node.until_logged(f"log segments retired database={name}")
         with open(node.data / "ballast", "wb", buffering=0) as ballast:
             def is_freed():
-                ballast.write(bytes(max(0, shutil.disk_usage(node.data).free - MB)))  # retired segments make room
+                ballast.write(bytes(max(0, shutil.disk_usage(node.data).free - MB)))
                 return self.deleted(node) == []
 
             until(is_freed)

@@ -450,10 +450,10 @@ class SharedDirectory(UsersCase):
         self.assertTrue(node.logged("node.new: it is a symbolic link"))
         user(os.unlink, node.data / "node.new")
         node.start()
+        self.succeeds(node, "import", self.plain_file(CREATE, insert(1)), "app.db")
         for name in "deleted", "replaced":
             user(os.symlink, outside, node.data / name)
-        self.succeeds(node, "import", self.plain_file(CREATE, insert(1)), "app.db")
-        self.assertIn("symbolic link", node.litefs("import", "-keep", self.plain_file(CREATE), "app.db").stderr)
+        self.assertIn("symbolic link", node.litefs("import", self.plain_file(CREATE), "app.db").stderr)
         self.succeeds(node, "delete", "-force", "app.db")
         self.assertEqual((os.listdir(outside), permissions(outside)), ([], (0, 0, 0o755)))
 

@@ -135,6 +135,10 @@ class LargeCommitBehindProxy(Case):
     way = "serve"
     start, writer = BehindProxy.start, RunAhead.writer
 
+    def node(self, **sections):
+        """Near the WAL's limit a checkpoint takes the read locks too."""
+        return super().node(**sections).configure(serve={"max-wal-size": "1GB"})
+
     def test_an_overdue_commit_of_a_program_with_the_library_locks_no_reader_out(self):
         writer = self.writer("1h", NORMAL)
         self.replica.freeze()

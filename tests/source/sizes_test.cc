@@ -78,9 +78,13 @@ bool is_field(std::string member) {
   static const std::regex annotation("\\b(GUARDED_BY|ACQUIRED_(AFTER|BEFORE))\\([^()]*(\\([^()]*\\))?[^()]*\\)");
   static const std::regex no_member(
       "^\\s*(using|friend|enum|struct|class|static_assert|static constexpr|template <[^>]*>\\s*friend)\\b");
-  member = std::regex_replace(std::regex_replace(member, access, " "), annotation, " ");
+  // Regular expressions are slow without optimisation, so each is tried only where it can match.
+  if (member.contains("c:") || member.contains("e:") || member.contains("d:"))
+    member = std::regex_replace(member, access, " ");
+  if (member.contains("GUARDED_BY") || member.contains("ACQUIRED_"))
+    member = std::regex_replace(member, annotation, " ");
   if (std::all_of(member.begin(), member.end(), [](unsigned char c) { return std::isspace(c); })) return false;
-  if (std::regex_search(member, no_member)) return false;
+  if (std::regex_search(member, no_member, std::regex_constants::match_continuous)) return false;
   // A function's type within a template's arguments is a field's.
   for (size_t begin; (begin = member.rfind('<')) != std::string::npos;) {
     const size_t end = member.find('>', begin);
@@ -117,12 +121,16 @@ int count_fields(const std::string& text, size_t open) {
 
 // The number of fields of each class in a file.
 std::map<std::string, int> fields_in(const SourceFile& file) {
-  static const std::regex head("(^|\n) *(class|struct) (\\w+::)*(\\w+)( final)?( : [^;{]*)? \\{");
+  static const std::regex head("(class|struct) (\\w+::)*(\\w+)( final)?( : [^;{]*)? \\{");
   const std::string text = without_comments(file.text);
   std::map<std::string, int> found;
-  for (std::sregex_iterator it(text.begin(), text.end(), head), end; it != end; ++it) {
-    int& most = found[(*it)[4].str()];
-    most = std::max(most, count_fields(text, static_cast<size_t>(it->position() + it->length()) - 1));
+  for (size_t at = 0; (at = text.find_first_not_of(" \n", at)) != std::string::npos; at = text.find('\n', at)) {
+    std::cmatch match;
+    if (text.compare(at, 5, "class") != 0 && text.compare(at, 6, "struct") != 0) continue;
+    if (!std::regex_search(&text[at], text.data() + text.size(), match, head, std::regex_constants::match_continuous))
+      continue;
+    int& most = found[match[3].str()];
+    most = std::max(most, count_fields(text, at + static_cast<size_t>(match.length()) - 1));
   }
   return found;
 }

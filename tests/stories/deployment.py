@@ -2,6 +2,7 @@
 
 import contextlib
 import copy
+import os
 import random
 import shutil
 from pathlib import Path
@@ -52,6 +53,7 @@ class Deployment:
         # The last release has other defaults, and the disk that can hang is no tmpfs.
         self.has_disk_faults = any(step[0] == "slow_disks" or step[-1] == "hung" for step in story.steps)
         self.names_level = "run_last_release" in acts or (self.has_disk_faults and story.durability == "backup")
+        self.has_containers = story.files == "chosen" or "replace_container" in acts
         self.run_init(story, acts)
         self.use_lease(story.lease, static_primary=self.nodes[0])
         if "slow_store" in acts:
@@ -92,7 +94,9 @@ class Deployment:
                 node.config.pop("cluster", None)
             # With short timeouts raft gives a TLS handshake a second, which a slow machine can miss again and again.
             if "turn_on_tls" in acts or (may_use_raft and self.timeouts == "short"):
-                del node.config["security"]
+                del node.config["security"]["secret-file"]
+                if not node.config["security"]:  # a node in a network keeps `insecure`
+                    del node.config["security"]
             elif story.changes == "on":  # the followers speak no TLS
                 node.configure(security={"accept-plain": True})
 
@@ -135,6 +139,8 @@ class Deployment:
                 else {"advertise-url": node.url, lease: keys})}
             if lease == "bucket" and node.is_chosen:
                 node.configure(lease={"promote": "on-write"})
+            if lease == "bucket" and self.has_containers:
+                node.environment["LITEFS_ENVIRONMENT"] = "production"
             if self.geography and lease != "static":
                 node.configure(lease=self.geography.lease_keys(node))
             node.config["durability"] = self.durability_of(node)
@@ -196,6 +202,8 @@ class Deployment:
         for node in self.nodes:
             node.empty_disk()
             shutil.rmtree(node.copy, ignore_errors=True)
+        # The new cluster has the old one's id, so its machines must not remember that one's beginning.
+        shutil.rmtree(Path(os.environ["XDG_STATE_HOME"], "litefs-clusters"), ignore_errors=True)
 
     def begin(self):
         for node in self.nodes:

@@ -12,6 +12,7 @@ from model import Violation
 from support import host, network, sandbox
 from support.node import EXTENSION, ROWS, Node, request
 
+UPLOAD_FAILED_AT_EXIT = "litefs: the process ends, and the backup may lack the last commits"
 # After so long, what has not happened counts as a hang.
 PATIENCE_S = int(os.environ.get("LITEFS_STORY_PATIENCE_S", 300))
 # How long an act waits for what need not happen. If it does not, the model promises less.
@@ -60,7 +61,9 @@ def shell(*words, **variables):
     """The numbers that SQLite's shell prints; None after an error."""
     done = subprocess.run(["sqlite3", "-bail", *words], capture_output=True, text=True, timeout=PATIENCE_S,
                           env={**os.environ, **variables})
-    if done.returncode or done.stderr:
+    # A linked program that has committed still fails at its exit while the store is away.
+    has_only_missed_upload = done.stderr.startswith(UPLOAD_FAILED_AT_EXIT) and done.stderr.count("\n") == 1
+    if (done.returncode or done.stderr) and not has_only_missed_upload:
         return None if "no such table: accounts" in done.stderr else print("  sqlite3:", done.stderr.strip())
     return {int(word) for word in done.stdout.split() if word.isdigit()}
 
@@ -111,7 +114,7 @@ class Machine(Node):
     def join(self, net):
         self.prefix, self.url = net.add_node(self.number), network.node_url(self.number)
         self.host, self.port = network.own_host(self.number), network.PORT
-        self.configure(http={"addr": f"{self.host}:{self.port}"})
+        self.configure(http={"addr": f"{self.host}:{self.port}"}, security={"insecure": True})
 
     def request(self, path):
         return request(self.port, path, host=self.host)
@@ -197,12 +200,12 @@ class Machine(Node):
             raise Violation("no node crashes", f"{self.name} has ended with {status}")
         return status
 
-    def does(self, *words):
+    def does(self, *words, code=0):
         done = self.litefs(*words, timeout=PATIENCE_S)
         print(f"  {self.name}$ litefs", *words, "->", done.stderr.strip() if done.returncode else "done")
         if self.is_crash(done.returncode):
             raise Violation("no command crashes", f"'{words[0]}' has ended with {done.returncode}")
-        return done.returncode == 0
+        return done.returncode == code
 
     def says_ready(self, conditions=""):
         with contextlib.suppress(OSError):

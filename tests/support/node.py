@@ -25,7 +25,7 @@ TOP = Path(__file__).resolve().parents[2]
 LITEFS = os.path.abspath(os.environ.get("LITEFS_BIN", TOP / "build/fuse/litefs"))
 EXTENSION = os.path.abspath(os.environ.get("LITEFS_EXTENSION", TOP / "build/vfs/litefs_vfs.so"))
 LIMIT_S = int(os.environ.get("LITEFS_TEST_LIMIT_S", 300))
-PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.1
+PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.2
 
 WAL = "PRAGMA journal_mode=WAL"
 CREATE = "CREATE TABLE IF NOT EXISTS t(x PRIMARY KEY)"
@@ -73,14 +73,16 @@ def new_port():
 
 def until(look):
     """Returns the first true value of look(). The case's time limit is the only one."""
+    first_start = time.monotonic()
     while True:
         start = time.monotonic()
         if found := look():
             return found
         for node in watched:
             node.check_alive()
-        # A costly look must leave the processor to the nodes.
-        time.sleep(min(max(time.monotonic() - start, PAUSE_MIN_S), PAUSE_MAX_S))
+        # A costly look, and a long wait, must leave the processor to the nodes and to other suites.
+        now = time.monotonic()
+        time.sleep(min(max(now - start, (now - first_start) / 8, PAUSE_MIN_S), PAUSE_MAX_S))
 
 
 def request(port, path, method="GET", body=None, headers=None, host="127.0.0.1", trust=None):
@@ -118,7 +120,7 @@ class Node:
             self.directory / part for part in ("mount", "data", "log", "litefs.yml"))
         self.config = {"fuse": {"dir": str(self.mount_point)}, "data": {"dir": str(self.data)},
                        "http": {"addr": f"127.0.0.1:{self.port}"},
-                       "lease": {"type": "static", "hostname": name, "advertise-url": self.url}}
+                       "lease": {"type": "static", "hostname": name, "advertise-url": self.url, "candidate": True}}
         if "LITEFS_TEST_PASSTHROUGH" in os.environ:
             self.config["fuse"]["passthrough"] = os.environ["LITEFS_TEST_PASSTHROUGH"]
         self.program, self.prefix, self.serve_user, self.environment = LITEFS, [], None, {}

@@ -112,7 +112,7 @@ class World:
         node.region = self[name]
         node.host, node.prefix = node.region.new_host(), [*node.region.enter, *node.prefix]
         node.url = f"http://{node.host}:{node.port}"
-        return node.configure(http={"addr": f"{node.host}:{node.port}"},
+        return node.configure(http={"addr": f"{node.host}:{node.port}"}, security={"insecure": True},
                               lease={"region": name, "advertise-url": node.url})
 
     def close(self):

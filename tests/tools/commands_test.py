@@ -56,7 +56,7 @@ class CommandCase(Case):
 class Looking(CommandCase):
     def test_list_position_and_status_find_the_node_in_every_way(self):
         self.refused("cannot connect to localhost:20202", None, "list")
-        node = self.node(http={"addr": ":20202"}).start()
+        node = self.node(http={"addr": ":20202"}, security={"insecure": True}).start()
         positions = {name: self.write(node, name, TABLE, ROW) for name in (ODD_NAME, "b.db")}
         for way in ([], ["-config", node.config_file], ["-data", node.data], ["-url", "http://127.0.0.1:20202"]):
             self.assertEqual(self.out(None, "list", "-names", *way), f"{ODD_NAME}\nb.db\n")

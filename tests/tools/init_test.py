@@ -176,6 +176,17 @@ class Init(Case):
             unit = (TOP / f"examples/deploy/systemd/litefs-{name}.service").read_text()
             self.assertEqual("chown litefs " in told, "\nUser=litefs\n" in unit)
 
+    def test_an_application_runs_as_root_only_on_request_and_each_node_has_a_secret(self):
+        for number, (flags, user) in enumerate((((), "litefs"), (("-user", "root"), "root"))):
+            told = self.init("a", "b", "c", "-dir", f"serve{number}", *flags, "--", "./run").stdout
+            self.assertIn(f"\nUser={user}\n", (self.top / f"serve{number}/a/litefs-app.service").read_text())
+            self.assertEqual("useradd" in told, user != "root")
+            self.init("a", "b", "c", "-dir", f"mount{number}", "-mount", *flags, "--", "./run")
+            found = re.findall(r'(?m)^user: "(\w+)', (self.top / f"mount{number}/a/litefs.yml").read_text())
+            self.assertEqual(found, [] if user == "root" else [user])
+        for config in self.top.rglob("litefs.yml"):
+            self.assertIn("secret-file:", config.read_text())
+
     def test_two_machines_need_a_bucket_and_a_command_is_not_taken_for_a_third(self):
         self.assertIn("2 need -backup", self.init("db1", "db2", "--", "no-program", "serve").stderr)
         self.assertIn("need three", self.init("db1", "db2", "-backup", "s3://b/p", "-everywhere").stderr)

@@ -146,6 +146,34 @@ class Databases(KeptCase):
                 self.succeeds(node, "kept", "restore", copy["id"], "old/app.db")
                 node.until_rows([1], "old/app.db")
 
+    def test_each_import_keeps_the_state_that_it_replaces(self):
+        for way, mode in ("serve", "WAL"), ("mount", "DELETE"), ("vfs", "WAL"):
+            with self.subTest(way=way):
+                node = self.node().use(way).start()
+                node.write("app.db", f"PRAGMA journal_mode={mode}", CREATE, insert(1))
+                self.succeeds(node, "import", self.plain_file(CREATE, insert(2)), "app.db")
+                body = self.plain_file(CREATE, insert(3)).read_bytes()
+                self.assertEqual(node.request("/import?name=app.db", "POST", body).status, 200)
+                copies = kept(node)
+                self.assertEqual([self.rows_in(self.exported(node, copy)) for copy in copies], [[1], [2]])
+                self.succeeds(node, "kept", "restore", copies[0]["id"])
+                node.until_rows([1])
+
+    def test_an_import_removes_what_earlier_ones_without_keep_have_kept_for_a_day(self):
+        node = self.node().start()
+        for name, row, *flags in ("app.db", 1), ("app.db", 2), ("app.db", 3, "-keep"), ("b.db", 4), ("b.db", 5):
+            self.succeeds(node, "import", *flags, self.plain_file(CREATE, insert(row)), name)
+        for manifest in (node.data / "replaced").glob("*.manifest"):
+            os.utime(manifest, (time.time() - 86_401,) * 2)
+        self.succeeds(node, "import", self.plain_file(CREATE), "app.db")
+        self.assertEqual(sorted(self.rows_in(self.exported(node, copy)) for copy in kept(node)), [[2], [3], [4]])
+
+    def test_frequent_imports_keep_the_first_state_and_the_last_three(self):
+        node = self.node().start()
+        for row in range(7):
+            self.succeeds(node, "import", self.plain_file(CREATE, insert(row)), "app.db")
+        self.assertEqual(sorted(self.rows_in(self.exported(node, copy)) for copy in kept(node)), [[0], [3], [4], [5]])
+
     def test_a_database_that_cannot_be_opened_is_replaced_and_kept_as_it_is(self):
         node = self.node().start()
         copy = self.deleted(node)
@@ -192,6 +220,21 @@ class Databases(KeptCase):
         (node.data / "ballast").write_bytes(bytes(shutil.disk_usage(node.data).free - 4_000_000))
         self.refuses(node, "cannot be kept", "restore", copy["id"])
         self.assertEqual((node.sql("app.db", "SELECT x FROM t"), os.listdir(node.data / "replaced")), ([(2,)], []))
+
+    def test_an_import_that_lacks_room_removes_only_expired_copies(self):
+        node = self.node()
+        node.data.mkdir()
+        sandbox.command("mount", "-t", "tmpfs", "-o", "size=32m,mode=755", "disk", node.data)
+        node.start()
+        for row in range(5):
+            self.succeeds(node, "import", self.plain_file(CREATE, insert(row)), "app.db")
+        (node.data / "ballast").write_bytes(bytes(shutil.disk_usage(node.data).free - 2_000_000))
+        self.assertIn("litefs kept remove", node.litefs("import", self.plain_file(CREATE), "app.db").stderr)
+        self.assertEqual(len(kept(node)), 4)
+        for manifest in (node.data / "replaced").glob("*.manifest"):
+            os.utime(manifest, (time.time() - 86_401,) * 2)
+        node.litefs("import", self.plain_file(CREATE), "app.db")
+        self.assertEqual(kept(node), [])
 
     def test_a_removed_copy_no_longer_counts_against_the_size_limit(self):
         node = self.node(data={"deleted-retention-size": "12MB"}).use("mount").start()

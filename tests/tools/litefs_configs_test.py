@@ -25,7 +25,7 @@ class Configurations(Case):
     def node_of(self, number, primary=None, **environment):
         node = self.node()
         node.mount.rmdir()
-        node.environment = environment
+        node.environment = {"LITEFS_INSECURE": "1", **environment}
         places = {"/litefs": node.mount, "/mnt/litefs": node.mount, "/var/lib/litefs": node.data,
                   "/srv/litefs": node.data, "/data/litefs": node.data, "/var/log/litefs": node.directory / "trace",
                   "/app/bin": self.top, "http://primary:20202": primary.url if primary else "http://127.0.0.1:20202"}

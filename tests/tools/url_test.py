@@ -60,7 +60,7 @@ class Remote(SecureCase):
             return {member["url"] for member in members} == {node.url for node in nodes}
         until(is_removed)
 
-    def test_the_link_to_the_page_reads_for_a_while_and_changes_nothing(self):
+    def test_the_link_to_the_page_shows_the_status_for_a_while_and_reaches_no_data(self):
         plain = self.node().start()
         self.assertEqual({plain.output("page"), self.remote(plain, "page")}, {plain.url + "/"})
         node, = self.secure_cluster(1)
@@ -73,6 +73,8 @@ class Remote(SecureCase):
         for flags in (), ("-data", node.data), ("-url", node.url):
             self.assertEqual(node.https("/overview", token(*flags)).status, 200)
         self.assertEqual(node.https("/promote", token(), "POST").status, 403)
+        for path in "/export?name=app.db", "/kept/export?id=1", "/databases/app.db/changes":
+            self.assertEqual(node.https(path, token()).status, 403, path)
         self.assertTrue(json.loads(node.output("page", "-json"))["expires"])
         brief = token("-expires", "1ms")
         until(lambda: node.https("/overview", brief).status == 401)

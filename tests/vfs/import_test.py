@@ -116,6 +116,16 @@ class Import(unittest.TestCase):
     def test_the_library_in_a_rollback_mode(self):
         self.check_replicated("library", "delete")
 
+    def test_a_check_computes_no_huge_value_in_the_application(self):
+        path = self.top / "huge.sqlite"
+        with contextlib.closing(sqlite3.connect(path)) as database:
+            database.executescript("""CREATE TABLE t(n); INSERT INTO t VALUES(0); CREATE INDEX i ON t(n * 0);
+                PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql =
+                'CREATE INDEX i ON t(0 * length(hex(zeroblob(30000000 + n))))' WHERE name = 'i'""")
+        status, text = self.start("extension").upload("app.db", path.read_bytes())
+        self.assertEqual(status, 400, text)
+        self.assertIn("needs more memory", text)
+
     def test_a_bad_request_changes_nothing(self):
         node, image = self.start("extension"), self.file("good").read_bytes()
         self.assertEqual(node.upload("app.db", image)[0], 200)

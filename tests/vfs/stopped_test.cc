@@ -117,8 +117,7 @@ TEST_CASE("who would be the other role on the same data directory is refused") {
   std::ofstream(pair.scratch("other/litefs.yml")) << config;
   std::unique_ptr<Process> other = spawn_application(pair.scratch("other"));
   CHECK(other->join().code == 3);
-  CHECK(read_text_file(pair.scratch("other/late-log")).find("is the primary; all processes need the same options") !=
-        std::string::npos);
+  CHECK(read_text_file(pair.scratch("other/late-log")).contains("has the lease 'static-primary', and this process"));
   pair.stop_all();
 }
 

@@ -172,7 +172,7 @@ class Paths(Api):
         subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
         for control, near, far in (("all", 400, 400), ("local", 400, 403), ("none", 403, 403)):
             node = self.node()
-            node.configure(http={"addr": f":{node.port}", "control": control}).start()
+            node.configure(http={"addr": f":{node.port}", "control": control}, security={"insecure": True}).start()
             for method, path in (("GET", "/export"), ("POST", "/import"), ("POST", "/handoff")):
                 self.ask(node, path, near, method)
                 self.assertEqual(request(node.port, path, method, host="192.0.2.1").status, far)
@@ -354,6 +354,35 @@ class Transfers(Api):
                 self.assertIn("another import", self.ask(node, "/import?name=b.db", 503, "POST").text)
         self.wait_tidy(node)
         self.assertEqual(node.position("app.db"), position)
+
+    def indexed_image(self, rows, value):
+        """A file whose check must compute that value for each row. The value may use the column n, which is 0."""
+        with contextlib.closing(sqlite3.connect(":memory:")) as database:
+            database.executescript(f"""CREATE TABLE u(n); CREATE INDEX i ON u(n * 0);
+                WITH RECURSIVE c(i) AS (SELECT 1 UNION SELECT i + 1 FROM c LIMIT {rows}) INSERT INTO u SELECT 0 FROM c;
+                PRAGMA writable_schema=ON;
+                UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON u(0 * length({value}))' WHERE name = 'i'""")
+            return database.serialize()
+
+    def test_the_check_of_an_import_has_a_memory_limit(self):
+        node, small = self.node().start(), "hex(zeroblob(400000 + n))"
+        self.ask(node, "/import?name=app.db", 200, "POST", body=self.indexed_image(1, small))
+        many = small
+        for _ in range(6):
+            many = f"max({', '.join([small] * 100)}, {many})"
+        for value in "hex(zeroblob(30000000 + n))", many:
+            refused = self.ask(node, "/import?name=app.db", 400, "POST", body=self.indexed_image(1, value))
+            self.assertIn("needs more memory", refused.text)
+
+    def test_the_check_of_an_import_ends_when_its_client_leaves(self):
+        node = self.node().start()
+        # Each row takes a part of a second, and all of them take hours.
+        slow = self.indexed_image(50_000, "instr(hex(zeroblob(60000 + n)), hex(zeroblob(30000)) || 1)")
+        with contextlib.closing(self.begin(node, "/import?name=app.db", "POST", slow)):
+            until(lambda: (node.data / "import/lock").exists())
+        until(lambda: node.logged("import failed"))
+        self.assertRegex(node.log.read_text(), "import failed.*interrupted")
+        until(lambda: node.request("/import?name=app.db", "POST", self.image(1)).status == 200)
 
     def test_an_import_that_would_fill_the_disk_is_refused(self):
         node = self.node()

@@ -6,6 +6,7 @@ LITEFS_CONSUL names Consul (tests/lease/with_consul). The servers have their usu
 import base64
 import contextlib
 import json
+import sqlite3
 import ssl
 import subprocess
 import urllib.request
@@ -14,7 +15,7 @@ from support.case import Case, main
 from support.cluster import primary_of
 from support.leases import server_program
 from support.name_server import NameServer
-from support.node import request, until
+from support.node import CREATE, insert, request, until
 
 CONSUL_PORT, ETCD_PORT, ROOT = 8500, 2379, "root-secret"
 
@@ -93,8 +94,22 @@ class Consul(Coordinated):
             token = self.token(f'key_prefix "{key}"', 'session "agent"', *more)
             primary_of([self.with_token(key, CONSUL_HTTP_TOKEN=token)])
 
+    def test_an_empty_node_does_not_lead_where_litefs_has_been_or_may_have_been(self):
+        self.assertEqual(self.ask("PUT", "/v1/kv/a/clusterid", "LFSC0123456789ABCDEF").status, 200)
+        blind = self.token('key "b"', 'key_prefix "b/lease/"', 'session "agent"')
+        empty, unsure = self.with_token("a", CONSUL_HTTP_TOKEN=ROOT), self.with_token("b", CONSUL_HTTP_TOKEN=blind)
+        for node, advice in (empty, "litefs migrate"), (unsure, "b/clusterid"):
+            until_logged(node, advice)
+            self.assertEqual(node.logged("INFO primary"), 0)
+        until(lambda: unsure.litefs("promote", "-force").returncode == 0)
+        empty.stop()
+        with contextlib.closing(sqlite3.connect(empty.data / "db/app.db", isolation_level=None)) as brought:
+            brought.execute(CREATE).execute(insert(1))
+        primary_of([empty.start()]).until_rows([1])
+
     def test_the_lock_outlives_the_agents_node(self):
-        token = self.token('key "x/app"', 'key_prefix "x/app/lease/"', 'node "x/app/litefs"', 'session "x/app/litefs"')
+        token = self.token('key "x/app"', 'key_prefix "x/app/lease/"', 'node "x/app/litefs"', 'session "x/app/litefs"',
+                           'key "x/app/clusterid"')
         primary_of([self.with_token("./x/y/../app", CONSUL_HTTP_TOKEN=token)])
         session = self.lock("x/app")["Session"]
         # As the servers do when an agent leaves.

@@ -35,7 +35,7 @@ class Names(Case):
         """A running primary, and a replica that is not started yet and knows it as db.test."""
         primary, replica = self.cluster(2, start=False)
         self.dns.names["db.test"] = ["127.0.0.2"]
-        primary.configure(http={"addr": f":{primary.port}"}).start()
+        primary.configure(http={"addr": f":{primary.port}"}, security={"insecure": True}).start()
         return primary, replica.configure(lease={"advertise-url": f"http://db.test:{primary.port}"})
 
     def reconnect_unanswered(self, primary, replica):
@@ -119,7 +119,7 @@ class Listening(Case):
         if "::1" not in sandbox.command("ip", "address"):
             self.skipTest("this machine has no IPv6")
         node = self.node()
-        node.configure(http={"addr": f"0.0.0.0:{node.port}", "control": "local"})
+        node.configure(http={"addr": f"0.0.0.0:{node.port}", "control": "local"}, security={"insecure": True})
         with socket.create_server(("::", node.port), family=socket.AF_INET6):
             self.assertEqual(node.start().request("/healthz").status, 200)
             node.stop()

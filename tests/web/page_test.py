@@ -228,6 +228,20 @@ class Page(Case):
         page.press("Tab", "ArrowLeft")
         page.shows("[data-part=to]", ":")
 
+    def test_the_chosen_moment_of_a_graph_outlasts_a_pause(self):
+        page = self.open(self.node().start())
+
+        def await_answers(count):
+            """The page asks again only after it has shown an answer."""
+            asked = len(page.urls)
+            until(lambda: page.value("true") and sum("/overview" in url for url in page.urls[asked:]) > count)
+        await_answers(2)
+        page.tab_to("#charts *")
+        page.press("ArrowLeft")
+        page.value("document.querySelector('#pause').click();" * 2)  # the focus stays on the graph
+        await_answers(1)
+        self.assertIn(":", page.texts("[data-part=to]")[0])
+
     def test_a_lost_state_is_shown_and_names_are_never_markup(self):
         name, host = "<img src=x onerror=alert('1')>" + "w" * 60 + ".db", "<i>new"
         old, new = self.cluster(2)
@@ -296,10 +310,13 @@ class Page(Case):
         page.shows("#feed-state", "stopped")
         page.shows("#notices li", "has stopped")
 
-    def test_an_open_port_is_a_warning(self):
-        node = self.node()
+    def test_a_port_that_still_accepts_plain_connections_is_a_warning(self):
+        node = self.node(security={"secret": new_secret(), "accept-plain": True})
         page = self.open(node.configure(http={"addr": f":{node.port}"}).start())
         page.shows("#notices li", "This node is not protected: anyone who reaches")
+
+    def test_an_insecure_node_needs_no_signing_in(self):
+        page = self.open(self.node(security={"insecure": True}).start())
         page.shows("#summary", "no TLS")
         self.assertEqual(page.texts("#sign-out, #sign-in"), [])
         page.shot("unprotected")
@@ -377,7 +394,7 @@ class SignIn(SecureCase):
         node, = self.secure_nodes(1)
         page, token, metrics = self.page, node.token("read"), node.token("metrics")
         self.open(node)
-        for refused, why in (("guess", "no token"), (metrics, "needs the role read"), ("\u2603", "That is no token"),
+        for refused, why in (("guess", "no token"), (metrics, "needs the role status"), ("\u2603", "That is no token"),
                              (node.token("read", "-expires", "1ms"), "has expired")):
             self.sign_in(refused)
             page.shows("#refusal", why)

@@ -11,7 +11,7 @@ security:
 
 cluster:
   id: "${CLUSTER_ID}"
-  first-data: ${FIRST_DATA:-}           # only until the cluster runs
+  first-data: ${FIRST_DATA:-}           # which node brings the data of a new cluster
 lease:
   type: raft
   hostname: ${MACHINE}

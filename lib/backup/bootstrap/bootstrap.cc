@@ -20,6 +20,7 @@
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
 #include "node/cluster/start_checks.h"
+#include "node/cluster/stored_settings.h"
 #include "node/failover/last_holder_file.h"
 
 namespace litefs {
@@ -142,7 +143,8 @@ Status give_up_unused_archive_place(FileSystem& files, const std::string& data_d
 
 Status bootstrap(const NodeEnvironment& environment, const Options& options, const BootstrapSettings& settings) {
   FileSystem& files = environment.files;
-  if (!options.backup.is_on() && !options.program.serve.is_on && !is_restoring(files, options.data_dir)) {
+  if (!options.backup.is_on() && !options.program.serve.is_on && !environment.keeper &&
+      !is_restoring(files, options.data_dir)) {
     // The node's own start reports a directory that cannot be read.
     const Result<std::vector<std::string>> touched = find_touched_files(files, options, false);
     if (!touched.ok() || touched.value().empty()) return {};
@@ -153,6 +155,7 @@ Status bootstrap(const NodeEnvironment& environment, const Options& options, con
   const std::unique_ptr<NodeFile> node = TRY(take_from_predecessor(environment.runtime, settings.predecessor_max, [&] {
     return NodeFile::open(files, options.data_dir, environment.random);
   }));
+  TRY(check_settings_for_start(environment, options, *node));
   Staging staging(environment, options);
   if (TRY(staging.finish_committed())) {
     environment.log.info("a restore that was cut off is completed");
@@ -179,16 +182,8 @@ Result<Options> with_possible_lease(const NodeEnvironment& environment, const Op
   if (!options.lease.is_in_bucket() || !options.candidate || environment.files.info(roster_path(options)).ok())
     return options;
   const std::unique_ptr<StoreAccess> store = TRY(StoreAccess::open(environment, options.backup, ""));
-  bool has_failed = false;
-  const auto probe = [&, began = environment.runtime.now()]() -> Status {
-    Status probed = store->probe_for_lease();
-    has_failed = has_failed || !probed.ok();
-    if (!probed.ok() || !has_failed || environment.runtime.now() - began < kStoreGlanceMax) return probed;
-    // The last holder may have written on during the outage. It gets the time to renew its lease, and to upload.
-    const std::chrono::milliseconds head_start(options.lease.coordinator.ttl_ms / 2);
-    return store->pause_until(environment.runtime.now() + head_start);
-  };
-  const Status probed = store->run({settings.is_cancelled}, "this node waits for its bucket", probe);
+  const Status probed =
+      store->run_before_lease({settings.is_cancelled}, options.lease, [&] { return store->probe_for_lease(); });
   if (probed.ok()) return options;
   if (probed.error().code() != ErrorCode::kUnsupported || options.lease.bucket.is_required)
     return probed.error().with_context("lease.type: bucket");

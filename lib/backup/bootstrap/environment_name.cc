@@ -23,20 +23,18 @@ Status check_environment_name(const NodeEnvironment& environment, const Options&
                               const std::function<bool()>& is_cancelled) {
   const BackupOptions& backup = options.backup;
   if (!backup.is_on() || !options.candidate) return {};
-  if (backup.environment.empty()) {
-    // Nothing tells such a node from the next container of a deploy.
-    if (options.lease.is_in_bucket() && !options.takes_peers) {
-      environment.log.info("any container with this backup's URL writes to the same databases, also a test system")
-          .kv("to_avoid", "give it another URL, and set LITEFS_ENVIRONMENT to each system's own name");
-    }
-    return {};
+  // The container's owner should learn this before the next deploy.
+  if (backup.deploy_environment.empty() && options.lease.is_in_bucket() && !options.takes_peers) {
+    environment.log.info("this container has no environment name, so the next one can write only after it has stopped")
+        .kv("to_overlap", "set LITEFS_ENVIRONMENT, for example to production");
   }
+  if (backup.environment.empty()) return {};
   const bool is_new = !TRY(has_any_history(environment.files, options.data_dir));
   StoreAccess::Patience patience{is_cancelled};
   if (!is_new) patience.time_max = kEnvironmentAnswerMax;
   const std::unique_ptr<StoreAccess> store = TRY(StoreAccess::open(environment, backup, ""));
   bool is_refused = false;
-  Status checked = store->run(patience, "this node asks which environment its backup is of", [&]() -> Status {
+  const auto check = [&]() -> Status {
     // In this order, as another node of the same preview stores the name before it begins the backup.
     const bool may_name = backup.environment != kPreviewEnvironment || TRY(store->cluster()) == 0;
     const Result<Bytes> stored =
@@ -57,7 +55,10 @@ Status check_environment_name(const NodeEnvironment& environment, const Options&
                      "', and this node of '" + printable(backup.environment) +
                      "'. Give a preview its own backup.url, which backup.seed-from can fill. If this node is to "
                      "continue that backup, remove the object 'environment' there");
-  });
+  };
+  Status checked = is_new && options.lease.is_in_bucket()
+                       ? store->run_before_lease(patience, options.lease, check)
+                       : store->run(patience, "this node asks which environment its backup is of", check);
   if (checked.ok() || is_refused || checked.error().code() == ErrorCode::kCancelled) return checked;
   // A store that refuses this request takes no upload either, and the uploader reports that.
   environment.log.warning("the backup's environment is not confirmed").error(checked.error());

@@ -129,8 +129,10 @@ Options without_doubtful_guesses(FileSystem& files, Options options) {
   // An archive that cannot be examined may have any of these files as an upload.
   const Result<bool> has_archive = files.exists(database_path(options.data_dir, kArchiveName));
   if (!has_archive.ok() || has_archive.value()) serve.choice.found.clear();
-  if (serve.choice.found.size() == 1 && may_bring_first_data(options)) return options;
+  const bool is_sole = serve.choice.found.size() == 1 && may_bring_first_data(options);
   std::erase_if(serve.choice.found, [&](const std::string& name) {
+    if (is_written_once(files, serve.dir + "/" + name)) return true;
+    if (is_sole) return false;
     const Result<std::unique_ptr<File>> file = files.open(serve.dir + "/" + name, OpenMode::kReadOnly);
     const Result<DatabaseHeader> header = file.ok() ? header_of(*file.value()) : file.error();
     return header.ok() && !header.value().is_wal();

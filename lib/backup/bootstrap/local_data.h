@@ -27,7 +27,8 @@ Result<std::vector<std::string>> find_sqlite_files(FileSystem& files, const Opti
 bool can_be_database(FileSystem& files, const FileChoice& choice, const std::string& path, const std::string& name);
 // A guessed database (FileChoice::found) may be an upload, which a switch to WAL mode would alter, or a seed for a file
 // that the archive has. So this leaves none once the node has an archive. Before that it leaves those in WAL mode, and
-// the only one of a node that may bring the first data. The others become databases when SQLite writes them.
+// the only one of a node that may bring the first data, but never a copy such as VACUUM INTO makes. The others become
+// databases when SQLite writes them.
 Options without_doubtful_guesses(FileSystem& files, Options options);
 // After the WAL's last commit. All zero: there is no WAL.
 Result<WalAnchor> find_wal_end(FileSystem& files, const DatabasePaths& paths);

@@ -1,4 +1,5 @@
-// 1. Each file that has been touched is compared with what the node has left (left_file.h).
+// 1. A node that was stopped as the primary stores the application's changed files in the archive. Then each database's
+//    file that has been touched is compared with what the node has left (left_file.h).
 // 2. The backup is read, if it is all that tells whether a database has gone on elsewhere.
 // 3. All files are judged. A conflict ends the start here, and nothing has changed.
 // 4. For each write the control file says that this node has captured last, and that all pages are to be compared.
@@ -34,6 +35,7 @@
 #include "db/state/past_positions.h"
 #include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
+#include "node/core/files_control.h"
 #include "node/incidents/timeline_file.h"
 
 namespace litefs {
@@ -65,6 +67,7 @@ class PlacedFiles {
 
  private:
   void recall_last_run();
+  Status store_changed_files(const std::function<bool()>& is_cancelled);
   Status examine(const DatabasePaths& paths);
   void add(LeftFile left);
   Status ask_backup(const std::function<bool()>& is_cancelled);
@@ -94,6 +97,7 @@ class PlacedFiles {
 Status PlacedFiles::run(const std::function<bool()>& is_cancelled) {
   run_.is_put_back = is_alone_ && node_.last_place().is_copy && is_in_noted_place(env_, options_.data_dir);
   if (is_alone_) note_place(env_, options_.data_dir);
+  TRY(store_changed_files(is_cancelled));
   const std::vector<std::string> names = TRY(find_touched_files(files_, options_, run_.is_put_back));
   if (names.empty()) return {};
   recall_last_run();
@@ -140,6 +144,24 @@ void PlacedFiles::recall_last_run() {
   run_.has_led = (is_only_node || is_moved || roster.primary == node_.node()) && node_.epochs().synced <= roster.epoch;
   has_peers_ = !is_alone_ && !(is_only_node && run_.has_led);
   was_stopped_as_primary_ = was_stopped_as_primary_ || (run_.was_stopped && run_.has_led);
+}
+
+// The archive is then a changed database like the others, so the winner of the next election fetches a migration's
+// files with its rows. Any other node keeps such files until it leads.
+Status PlacedFiles::store_changed_files(const std::function<bool()>& is_cancelled) {
+  if (!env_.keeper || !options_.lease.elects() || !options_.takes_peers || options_.lease.promotes_on_write) return {};
+  recall_last_run();
+  if (!run_.was_stopped || !run_.has_led || !has_peers_) return {};
+  // An archive that is not as the node has left it is judged first. A new one would cost this node its vote.
+  const DatabasePaths archive(options_.data_dir, kArchiveName);
+  if (!TRY(files_.exists(archive.database())) || !TRY(files_.exists(archive.control())) ||
+      std::ranges::contains(TRY(find_touched_files(files_, options_, false)), kArchiveName))
+    return {};
+  Status stored = env_.keeper->store_offline_changes(options_, env_.log, is_cancelled);
+  if (stored.ok() || stored.error().code() == ErrorCode::kCancelled) return stored;
+  env_.log.warning("files that have changed since the stop count only if this node is the next primary")
+      .error(stored.error());
+  return {};
 }
 
 Status PlacedFiles::examine(const DatabasePaths& paths) {

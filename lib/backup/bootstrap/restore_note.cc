@@ -1,8 +1,8 @@
 #include "backup/bootstrap/restore_note.h"
 
 #include <memory>
-#include <sstream>
 
+#include "base/words.h"
 #include "env/file_attribute.h"
 
 namespace litefs {
@@ -47,11 +47,11 @@ Result<std::string> find_note_text(FileSystem& files, const std::string& databas
 Result<std::optional<RestoreNote>> RestoreNote::read(FileSystem& files, const std::string& database) {
   const std::string text = TRY(find_note_text(files, database));
   if (!text.starts_with(kRestoreNoteHead)) return std::optional<RestoreNote>();
-  std::istringstream in(text.substr(kRestoreNoteHead.size()));
+  Words in(std::string_view(text).substr(kRestoreNoteHead.size()));
   RestoreNote note;
-  in >> std::hex >> note.newest.epoch.value >> note.newest.txid.value >> note.newest.checksum.value >> note.is_earlier;
+  in.hex(note.newest.epoch.value).hex(note.newest.txid.value).hex(note.newest.checksum.value).hex(note.is_earlier);
   if (!in) return std::optional<RestoreNote>();
-  in >> note.cluster >> note.restored_ms >> note.boot >> note.moment_ms;
+  in.hex(note.cluster).hex(note.restored_ms).word(note.boot).hex(note.moment_ms);
   if (note.boot == "-") note.boot.clear();
   return std::optional(note);
 }

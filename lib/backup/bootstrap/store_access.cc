@@ -57,6 +57,18 @@ Status StoreAccess::run(const Patience& patience, const char* waits, const std::
   return outcome;
 }
 
+Status StoreAccess::run_before_lease(const Patience& patience, const LeaseOptions& lease,
+                                     const std::function<Status()>& work) {
+  constexpr std::chrono::seconds kOutageMin{3};
+  bool has_failed = false;
+  return run(patience, "this node waits for its bucket", [&, began = env_.runtime.now()]() -> Status {
+    Status done = work();
+    has_failed = has_failed || !done.ok();
+    if (!done.ok() || !has_failed || env_.runtime.now() - began < kOutageMin) return done;
+    return pause_until(env_.runtime.now() + std::chrono::milliseconds(lease.coordinator.ttl_ms / 2));
+  });
+}
+
 Status StoreAccess::repeat(const char* waits, const std::function<Status()>& work) {
   RepeatLog repeats(env_.log);
   for (Backoff pause(kStorePauseMin, kStorePauseMax);;) {

@@ -31,6 +31,9 @@ class StoreAccess {
   // Runs `work` on a thread of its own, and again for as long as it fails in a way that may pass. `waits` is the log's
   // message for that. Once for each object. kCancelled, kTimedOut.
   Status run(const Patience& patience, const char* waits, const std::function<Status()>& work);
+  // The same, for a new candidate for the bucket's lease. The last holder may have written on during an outage. So
+  // after one, it gets half a TTL to renew its lease, and to upload.
+  Status run_before_lease(const Patience& patience, const LeaseOptions& lease, const std::function<Status()>& work);
 
   // Whose backup the store has, by one small object. 0: it has none.
   Result<uint64_t> cluster();

@@ -1,8 +1,7 @@
 #include "backup/format/format_object.h"
 
-#include <sstream>
-
 #include "base/stored_format.h"
+#include "base/words.h"
 #include "changelog/page_codec.h"
 #include "tls/cipher.h"
 #include "tls/secret.h"
@@ -39,16 +38,17 @@ Result<BackupFormat> parse_format_text(const std::string& text, const std::strin
   if (!text.starts_with(kFormatHead) || text.size() < kFormatHead.size() + check_bytes) return damaged;
   const std::string body = text.substr(0, text.size() - check_bytes);
   if (!text.ends_with(check_line(body))) return damaged;
-  std::istringstream in(body.substr(kFormatHead.size()));
+  Words in(std::string_view(body).substr(kFormatHead.size()));
   uint64_t version = 0;
-  in >> version;
+  in.number(version);
   if (version > kBackupVersion) {
     return written_by_later_release(where + " (format version " + std::to_string(version) + ")");
   }
   BackupFormat format;
   std::string word;
-  in >> std::hex >> word >> format.id >> word >> format.cluster;
-  for (std::string wrapped; in >> word >> wrapped;) format.wrapped_keys.push_back(parse_hex(wrapped).value_or(Bytes()));
+  in.word(word).hex(format.id).word(word).hex(format.cluster);
+  for (std::string wrapped; in.word(word).word(wrapped);)
+    format.wrapped_keys.push_back(parse_hex(wrapped).value_or(Bytes()));
   if (format.encode() != text) return damaged;
   return format;
 }

@@ -6,6 +6,7 @@
 #include "backup/lease/condition_probe.h"
 #include "backup/lease/write_rate.h"
 #include "base/stored_format.h"
+#include "base/text_table.h"
 #include "changelog/page_codec.h"
 #include "env/birth_time.h"
 #include "env/worker_pool.h"
@@ -104,6 +105,7 @@ class StoreLane {
 struct StoredLease {
   std::string version;  // the store's; empty: there is no object
   CoordinatorEntries entries;
+  std::string environment{};  // the holder's
 };
 
 Result<StoredLease> fetch_lease(ObjectStore& store) {
@@ -120,7 +122,8 @@ Result<StoredLease> fetch_lease(ObjectStore& store) {
                      {.lock = {version, json["lock"].text()},
                       .record = {version, json["record"].text()},
                       .note = {note.empty() ? 0 : version, note},
-                      .record_age_ms = found.value().age_ms}};
+                      .record_age_ms = found.value().age_ms},
+                     json["environment"].text()};
 }
 
 // After a read, so a write in between only makes it less. 0: not known, or the store is no directory.
@@ -129,10 +132,12 @@ int64_t lease_age_in_directory_ms(const ObjectStore& store) {
   return store.url().starts_with(kScheme) ? local_age_ms(store.url().substr(kScheme.size()) + "/" + kLeaseKey) : 0;
 }
 
-Status store_lease(ObjectStore& store, const StoredLease& before, const CoordinatorChange& change) {
+Status store_lease(ObjectStore& store, const StoredLease& before, const CoordinatorChange& change,
+                   const std::string& environment) {
   using Lock = CoordinatorChange::Lock;
   const std::string& lock = change.lock == Lock::kKeep ? before.entries.lock.value : change.lock_value;
   const std::string text = Json::object({{"litefs-lease", kBucketLeaseVersion},
+                                         {"environment", environment},
                                          {"lock", lock},
                                          {"record", change.record},
                                          {"note", change.note.value_or(before.entries.note.value)}})
@@ -155,6 +160,7 @@ class BucketCoordinator final : public Coordinator {
       : env_(environment),
         options_(backup),
         poll_ms_(lease.bucket.poll_ms),
+        is_container_(environment.self.url.empty() || lease.promotes_on_write),
         timer_(environment.loop.timer([this] { poll(); })),
         is_new_container_(lease.bucket.may_be_quiet),
         lease_lane_(environment, backup_environment, std::max(lease.coordinator.ttl_ms / 3, kBucketCallMinMs)),
@@ -196,7 +202,7 @@ class BucketCoordinator final : public Coordinator {
       // A holder of release 0.3.0 takes a lease back one second after it has handed it off.
       const bool is_race = change.lock == CoordinatorChange::Lock::kTake;
       return (is_race ? write_first_within_rate : write_within_rate)(
-          env_.runtime, [&] { return store_lease(*store, before, change); });
+          env_.runtime, [&] { return store_lease(*store, before, change, options.deploy_environment); });
     };
     lease_lane_.run(write, std::move(done));
   }
@@ -206,6 +212,11 @@ class BucketCoordinator final : public Coordinator {
   }
 
   void ask_holder(Epoch epoch) override {
+    if (const std::string why = epoch != Epoch() ? obstacle_to_asking() : ""; !why.empty()) {
+      if (std::exchange(unasked_epoch_, epoch) != epoch)
+        env_.log.warning("this node waits until the lease is free").kv("why", why);
+      epoch = Epoch();
+    }
     if (std::exchange(asked_epoch_, epoch) == epoch || epoch == Epoch()) return;
     ask_at_ms_ = 0;
     timer_->start(0);
@@ -222,6 +233,8 @@ class BucketCoordinator final : public Coordinator {
     hurried_until_ms_ = now_ms() + kHurriedForMs;
     if (!was_hurried) timer_->start(0);
   }
+
+  std::string why_not_asked(Epoch epoch) const override { return epoch == unasked_epoch_ ? obstacle_to_asking() : ""; }
 
   void call_holder(const LeaseDone& done) override {
     // A call must not overwrite this node's own request.
@@ -252,6 +265,26 @@ class BucketCoordinator final : public Coordinator {
  private:
   int64_t now_ms() const { return env_.clock.boottime_ms(); }
   int64_t pause_ms() const { return now_ms() < hurried_until_ms_ ? std::min(poll_ms_, kHurriedPollMs) : poll_ms_; }
+
+  static std::string environment_text(const std::string& name) {
+    return name.empty() ? "no environment name" : "the environment name '" + printable(name) + "'";
+  }
+
+  // Between this node and the one with that URL and environment, in either direction.
+  bool may_pass_lease(const std::string& url, const std::string& environment) const {
+    return (!is_container_ && !url.empty()) || (!environment.empty() && environment == options_.deploy_environment);
+  }
+
+  // Of the holder at the last read. Empty: this node may ask it.
+  std::string obstacle_to_asking() const {
+    const Json holder = Json::parse(last_read_.entries.lock.value);
+    if (may_pass_lease(holder["advertise-url"].text(), last_read_.environment)) return "";
+    return "'" + printable(holder["hostname"].text()) + "' holds the lease and has " +
+           environment_text(last_read_.environment) + ", and this node has " +
+           environment_text(options_.deploy_environment) +
+           ". A running holder hands the lease only to a node with the same name. For a deploy, set LITEFS_ENVIRONMENT "
+           "and stop the holder. Give a test system its own backup URL";
+  }
 
   void probe(StoreLane& lane, LeaseDone done) {
     constexpr int kProbeCalls = 4;
@@ -290,6 +323,7 @@ class BucketCoordinator final : public Coordinator {
                          {"node", hex16(by.value)},
                          {"hostname", env_.self.hostname},
                          {"url", env_.self.url},
+                         {"environment", options_.deploy_environment},
                          {"nonce", hex16(env_.random.u64())}})
         .dump();
   }
@@ -320,9 +354,17 @@ class BucketCoordinator final : public Coordinator {
       const Json json = Json::parse(*text);
       const Result<uint64_t> node = parse_hex16(json["node"].text());
       if (json["epoch"].text() != hex16(held_epoch_.value) || !node.ok() || node.value() == 0) return;
+      if (!may_pass_lease(json["url"].text(), json["environment"].text())) return refuse(json);
       const OnRequest on_request = on_request_;
       if (on_request({NodeId{node.value()}, json["hostname"].text(), json["url"].text()})) answered_request_ = *text;
     });
+  }
+
+  void refuse(const Json& request) {
+    if (std::exchange(refused_node_, request["node"].text()) == request["node"].text()) return;
+    env_.log.warning("the lease is not handed to a node without this one's environment name")
+        .kv("hostname", printable(request["hostname"].text()))
+        .kv("has", environment_text(request["environment"].text()));
   }
 
   void tell_failure(const Status& outcome) {
@@ -334,6 +376,7 @@ class BucketCoordinator final : public Coordinator {
   const LeaseEnvironment env_;
   BackupOptions options_;
   const int64_t poll_ms_;
+  const bool is_container_;
   const std::shared_ptr<Timer> timer_;  // shared with nobody: what is posted sees by it whether the coordinator lives
   bool is_new_container_;               // the node has no peers, and has not read the lease yet
   bool is_probed_ = false;
@@ -341,10 +384,12 @@ class BucketCoordinator final : public Coordinator {
   std::function<void()> on_hint_;
   int64_t hurried_until_ms_ = 0;
   Epoch asked_epoch_;
+  Epoch unasked_epoch_;
   int64_t ask_at_ms_ = 0;
   Epoch held_epoch_;
   OnRequest on_request_;
   std::string answered_request_;
+  std::string refused_node_;
   std::string last_look_;  // the request at the last look for calls
   std::string failure_;
   // Two, so that no request delays a renewal. Their threads end first.

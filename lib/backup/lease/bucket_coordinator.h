@@ -2,11 +2,15 @@
 //
 // Two objects lie beside the backup. Both are JSON, and neither is encrypted:
 //
-//   lease          {"litefs-lease":1,"lock":TEXT,"record":TEXT,"note":TEXT}, the three keys of coordinator_view.h.
-//                  It is written only on condition that it is as it was read.
-//   lease-request  {"epoch":HEX,"node":HEX,"hostname":…,"url":…,"nonce":HEX}: that node asks the holder of that
-//                  epoch to hand off. It is written without a condition. With the node 0 it is a call, which only
-//                  wakes a quiet holder.
+//   lease          {"litefs-lease":1,"environment":…,"lock":TEXT,"record":TEXT,"note":TEXT}: the writer's
+//                  deploy_environment, and the three keys of coordinator_view.h. It is written only on condition that
+//                  it is as it was read.
+//   lease-request  {"epoch":HEX,"node":HEX,"hostname":…,"url":…,"environment":…,"nonce":HEX}: that node asks the holder
+//                  of that epoch to hand off. It is written without a condition. With the node 0 it is a call, which
+//                  only wakes a quiet holder.
+//
+// A *container* is a node without a URL, or with `lease.promote: on-write`. A test run of its image looks like its next
+// deploy. So a request from or to a container needs the same environment name on both sides, and both sides check that.
 //
 // A bucket has neither sessions nor watches. So the lock stays when its holder dies, the holder polls the request, and
 // the other nodes poll the lease.

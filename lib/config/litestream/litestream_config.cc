@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <optional>
+#include <ranges>
 #include <set>
 
 #include "base/text.h"
@@ -117,6 +118,9 @@ std::string with_clean_prefix(std::string url) {
   return url.replace(begin, std::string::npos, prefix + query);
 }
 
+// Each item is compared with all others.
+constexpr size_t kListedDatabasesMax = 256;
+
 class Translation {
  public:
   Translation(const OptionsContext& context, const std::string& home) : context_(context), home_(home) {}
@@ -126,7 +130,11 @@ class Translation {
     patterns_ = former_urls_ = list_at(databases.line);
     bucket_ = text_of(root, "bucket");
     if (databases.items.empty()) say(Severity::kError, databases.line, "dbs", "names no database");
-    for (const YamlNode& database : databases.items) take_database(database);
+    if (databases.items.size() > kListedDatabasesMax) {
+      say(Severity::kError, databases.line, "dbs",
+          "has over " + std::to_string(kListedDatabasesMax) + " items; use 'dir' with a 'pattern'");
+    }
+    for (const YamlNode& database : databases.items | std::views::take(kListedDatabasesMax)) take_database(database);
     for (const YamlNode::Entry& entry : root.entries) take_global("", entry);
     if (!patterns_.items.empty()) keys_["serve.databases"] = patterns_;
     if (!former_urls_.items.empty()) keys_["backup.former-urls"] = former_urls_;

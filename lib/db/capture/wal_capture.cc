@@ -125,6 +125,8 @@ Result<bool> WalCapture::drain_with(WalTail::DrainOptions options) {
     Status flushed = recorder_.forget_failed(recorder_.flush());
     if (!flushed.ok()) return flushed.error();
     ErrorCode code = outcome.error().code();
+    // A new file of the same name publishes its own frames in this index, which is no damage.
+    if (code == ErrorCode::kCorrupt && files_.pin) TRY(recorder_.forget_failed(check_pinned_file()));
     if (code == ErrorCode::kDiverged && state_.life.is_open()) {
       TRY(recorder_.forget_failed(resynchronise(outcome.error())));
       return true;

@@ -45,7 +45,33 @@ Result<bool> is_damaged(FileSystem& files, const std::string& path) {
   return uint64_t{header.value().effective_size(0)} * header.value().page_size > present_bytes;
 }
 
+// The offsets are those of SQLite's file format, sections 1.3 and 1.6.
+Result<bool> has_copys_form(FileSystem& files, const std::string& path) {
+  constexpr size_t kSchemaCookieAt = 40, kCellCountAt = 3;
+  constexpr uint8_t kIndexLeaf = 0x0a, kTableLeaf = 0x0d;
+  constexpr Pgno kEmptyTablePagesMax = 64;  // each UNIQUE constraint has a page
+  uint8_t bytes[kDatabaseHeaderBytes] = {};
+  const std::unique_ptr<File> file = TRY(files.open(path, OpenMode::kReadOnly));
+  const DatabaseHeader header = TRY(DatabaseHeader::parse(ByteView(bytes, TRY(file->read_at(0, bytes)))));
+  if (header.change_counter != 1) return false;
+  // The backup API sets the cookie to 1, and keeps the source's WAL mode. VACUUM INTO adds 1 to the source's cookie.
+  const Pgno size_pages = header.effective_size(TRY(file->info()).size_bytes);
+  if (load_be32(bytes + kSchemaCookieAt) > (header.is_wal() ? 0U : 1U) || size_pages > kEmptyTablePagesMax) return true;
+  for (Pgno pgno = 2; pgno <= size_pages; ++pgno) {
+    uint8_t page[kCellCountAt + 2] = {};
+    TRY(file->read_at(uint64_t{pgno - 1} * header.page_size, page));
+    if ((page[0] != kIndexLeaf && page[0] != kTableLeaf) || page[kCellCountAt] != 0 || page[kCellCountAt + 1] != 0)
+      return true;
+  }
+  return false;
+}
+
 }  // namespace
+
+bool is_written_once(FileSystem& files, const std::string& path) {
+  const Result<bool> is_copy = has_copys_form(files, path);
+  return is_copy.ok() && is_copy.value();
+}
 
 Obstacle obstacle_to_adoption(FileSystem& files, const std::string& path, const std::string& name) {
   if (!check_database_name(name).ok()) return Obstacle::kName;

@@ -20,6 +20,11 @@ enum class Obstacle {
 // `path` leads to the file that would be the database `name`.
 Obstacle obstacle_to_adoption(FileSystem& files, const std::string& path, const std::string& name);
 
+// Whether SQLite has written this file in a single transaction, as VACUUM INTO and the backup API make a copy. Such a
+// file keeps its bytes until a program goes on using it. False for a file that has nothing but one empty table or a
+// journal mode, which is how applications begin a database, and for one that cannot be examined.
+bool is_written_once(FileSystem& files, const std::string& path);
+
 // Whether this -wal or -journal shows that SQLite uses its file. A WAL that no connection has open may be an upload,
 // which a checkpoint would change. It counts only at a node's first start, when it is usually the application's.
 bool shows_use_by_sqlite(FileSystem& files, const std::string& companion, bool is_first_start = false);

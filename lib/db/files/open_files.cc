@@ -29,13 +29,19 @@ Result<FileInfo> OpenFiles::open() {
     file.reset();
     return Error(ErrorCode::kNotFound, paths_.database() + " is no file");
   }
-  if (file && file_at_open_.is_same_file(there.value())) return there;
+  const bool is_pinned = pin && pin->file_as_left().is_same_file(there.value());
+  if (file && file_at_open_.is_same_file(there.value())) {
+    if (is_pinned) file = pin->shared_database();
+    return there;
+  }
   if (replaces_guarded(there.value()) && state_.current().size_pages != 0) return stop_as_replaced();
-  const bool is_captured = env_.shares_directory.now && state_.life.is(Life::kPrimary) && state_.current().size_pages != 0;
+  const bool is_captured =
+      env_.shares_directory.now && state_.life.is(Life::kPrimary) && state_.current().size_pages != 0;
   // The database is about to be stopped, and nothing of that file may be recorded until then.
   if (is_captured && place.is_lost()) return Error(ErrorCode::kBusy, paths_.root() + " is another directory now");
   file.reset();
-  std::unique_ptr<File> opened = TRY(env_.files.open(paths_.database(), OpenMode::kReadOnly));
+  std::shared_ptr<File> opened = is_pinned ? pin->shared_database() : nullptr;
+  if (!opened) opened = TRY(env_.files.open(paths_.database(), OpenMode::kReadOnly));
   file_at_open_ = TRY(opened->info());
   file = std::move(opened);
   if (!place.is_noted() || state_.current().size_pages == 0) place.note();

@@ -1,9 +1,9 @@
 // The SQLite files of one database as the node has them open, and what can be read from them: pages, the header, the
 // journal, and whether anybody has written the database since it was at rest.
 //
-// The database itself is open read-only. On a mount the node also keeps it locked (guard()). `tail` follows the WAL
-// that applications write; `writer` is set where the node itself is the WAL's writer, as on a replica. `pin` is set for
-// a primary's plain file.
+// The database itself is open read-only, or through the pin. On a mount the node also keeps it locked (guard()). `tail`
+// follows the WAL that applications write; `writer` is set where the node itself is the WAL's writer, as on a replica.
+// `pin` is set for a primary's plain file.
 //
 // Thread rule: under the capture mutex, but for the functions without REQUIRES, which any thread may call.
 #pragma once

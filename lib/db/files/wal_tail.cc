@@ -303,6 +303,11 @@ WalTail::Transaction WalTail::transaction_of(Frames& frames, std::vector<Transac
 Status WalTail::deliver_one(Frames& frames, std::vector<Transaction::Page>& pages, Pgno size_after,
                             const WalAnchor& end, const Deliver& deliver) {
   Transaction transaction = transaction_of(frames, std::move(pages), size_after, end);
+  delivering_ = &transaction;
+  const struct Reset {
+    const Transaction*& pointer;
+    ~Reset() { pointer = nullptr; }
+  } reset{delivering_};
   Status delivered = deliver(transaction);
   if (delivered.ok()) {
     anchor_ = end;
@@ -332,7 +337,9 @@ Result<bool> WalTail::read_delivered(Pgno pgno, MutableByteView out) {
   TRY(build_map());
   uint32_t frame = map_.get(pgno);
   if (frame == 0 || !wal_) return false;
-  TRY(wal_->read_exactly(header_.frame_offset(frame) + kWalFrameHeaderBytes, out));
+  // In a batch of commits, a page's previous image is often among the frames in memory.
+  TRY(delivering_ ? delivering_->read({pgno, frame}, out)
+                  : wal_->read_exactly(header_.frame_offset(frame) + kWalFrameHeaderBytes, out));
   return true;
 }
 

@@ -196,8 +196,9 @@ class WalTail {
   WithheldHeader withheld_;
   ChainTrust trust_;
   bool holds_commit_ = false;
-  int64_t chain_not_before_ns_ = 0;  // impatient drains leave a long unfinished chain alone until then
-  uint32_t unchecked_frames_ = 0;    // published ones in the last drain whose checksum was wrong
+  int64_t chain_not_before_ns_ = 0;          // impatient drains leave a long unfinished chain alone until then
+  const Transaction* delivering_ = nullptr;  // during the call of a Deliver
+  uint32_t unchecked_frames_ = 0;            // published ones in the last drain whose checksum was wrong
 };
 
 }  // namespace litefs

@@ -1,7 +1,7 @@
-// Keeps the state of a database that `litefs kept restore` or `litefs import -keep` is about to replace.
+// Keeps the state of a database that an import or `litefs kept restore` is about to replace.
 //
-// DATA/replaced has the same files as DATA/deleted (db/kept/deleted_states.h), but no limit of age or size applies:
-// a state stays until a user removes it. The files are copied as they are, so a damaged database can be kept too.
+// DATA/replaced has the same files as DATA/deleted (db/kept/deleted_states.h), but the node removes none of them, and
+// no limit of size applies. The files are copied as they are, so a damaged database can be kept too.
 //
 //   1. The database and its -wal or -journal are copied to names that depend only on the database. After a crash the
 //      next attempt overwrites them.
@@ -31,18 +31,31 @@ std::string unfinished_replaced_path(const std::string& data_dir, const std::str
 // outlive the SQLite connection that holds the write lock.
 class ReplacedState {
  public:
+  enum class Stay {
+    // Until a user removes it, or another state of the database is kept over a day later. Of the states of one day, the
+    // first and the last three stay. So imports that are repeated by a timer do not fill the disk.
+    kForADay,
+    kUntilRemoved,
+  };
+
   ReplacedState(FileSystem& files, std::string data_dir, std::string name)
       : files_(files), data_dir_(std::move(data_dir)), name_(std::move(name)) {}
 
   // No other process may write the database meanwhile. Does nothing if its file is missing or empty.
-  Status keep(Clock& clock, Random& random);
+  Status keep(Stay stay, Clock& clock, Random& random);
+  // Removes what keep() has kept, as the database has not changed after all.
+  Status discard();
+  // Removes the database's earlier states whose Stay::kForADay has ended. keep() begins with this too.
+  Status remove_outdated(Clock& clock);
 
  private:
-  Status publish(const std::string& partial, const FileInfo& database, Clock& clock, Random& random);
+  Status publish(const std::string& partial, const FileInfo& database, Clock& clock);
+  Status remove(const std::string& key);
 
   FileSystem& files_;
   const std::string data_dir_;
   const std::string name_;
+  std::string key_;  // of the state that is kept; empty: none
   std::vector<std::unique_ptr<File>> sources_;
 };
 

@@ -40,6 +40,7 @@ Status Promotion::begin_capture(Epoch epoch) {
   TRY(files_.tail.refresh());
   const DatabaseEnvironment& env = state_.env;
   if (env.sharing.pins_wal) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
+  if (files_.pin) TRY(files_.open());  // through the pin from now on
   const bool is_alone = TRY(files_.writer->is_alone());
   if (files_.pin && env.plain->bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
   files_.bar_writers();

@@ -17,9 +17,16 @@ constexpr int64_t kNsPerMs = 1'000'000;
 constexpr milliseconds kYieldPause{2};
 // Of the clock from which the kernel takes a file's time.
 constexpr milliseconds kCoarseTickMax{12};
-// A database without connections is checkpointed after this long without a commit, as its last close would have done.
+// A database without connections is checkpointed after this long without a commit, if its opens cannot be blocked.
 constexpr milliseconds kClosedQuiet{100};
 constexpr milliseconds kOpenQuiet{1000};
+// Opens are blocked for so long at most: while another database's checkpoint runs, and during this one's. A step can
+// need the capture mutex while the holder of that mutex waits in an open() of the file.
+constexpr milliseconds kBlockedBeforeStepMax{1000};
+constexpr milliseconds kBlockedInStepMax{5000};
+// The kernel reports a close a moment before the file stops counting as open.
+constexpr int kBlockAttempts = 3;
+constexpr std::chrono::microseconds kBlockAgainAfter{20};
 // SQLite tries a checkpoint after each commit from 1,000 frames on, and sorts the frames before it finds READ0 taken.
 // With WAL_CKPT taken it gives up at once.
 constexpr uint32_t kHotFramesMin = 500;
@@ -44,6 +51,12 @@ uint64_t wal_bytes(const WalIndexHeader& header, uint32_t frames) {
   return uint64_t{frames} * (header.page_size + kWalFrameHeaderBytes);
 }
 
+// Opens of such a file stay blocked until let_go() has given it its commits, and has emptied the WAL.
+bool has_lost_its_name(WalPin& pin) {
+  const Result<FileChange> change = pin.check_file();
+  return change.ok() && (change.value() == FileChange::kReplaced || change.value() == FileChange::kRemoved);
+}
+
 }  // namespace
 
 milliseconds time_until_writes_show(Clock& clock, const FileInfo& file) {
@@ -62,6 +75,12 @@ Result<Checkpointer::Pause> Checkpointer::step() {
     CaptureLock capture(state_.mutex);
     files_.pin.reset();
     return Pause();
+  }
+  if (pin->opens_blocked_since()) {
+    // The step below meets an error again, and reports it.
+    static_cast<void>(finish_close_with(pin, false).ok());
+    pin->allow_checkpoints();
+    if (!has_lost_its_name(*pin)) pin->unblock_opens();
   }
   Result<Pause> pause = step_with(*pin);
   if (pause.ok()) return pin->bar().is_due() ? Pause(kBusyPause) : pause;
@@ -89,7 +108,15 @@ Result<Checkpointer::Pause> Checkpointer::step_brake(bool is_checkpointed) NO_TH
     pin = note_pin();
     state_.mutex.unlock();
   }
-  return pin ? brake_.step(*pin, is_checkpointed) : Pause();
+  if (!pin) return Pause();
+  if (const std::optional<Runtime::TimePoint> since = pin->opens_blocked_since()) {
+    const bool is_in_step = !mutex_.try_lock();
+    if (!is_in_step) mutex_.unlock();
+    const milliseconds limit = is_in_step || has_lost_its_name(*pin) ? kBlockedInStepMax : kBlockedBeforeStepMax;
+    if (is_checkpointed && env_.runtime->now() < *since + limit) return Pause(kBusyPause);
+    pin->unblock_opens();
+  }
+  return brake_.step(*pin, is_checkpointed);
 }
 
 bool Checkpointer::raise_bar() NO_THREAD_SAFETY_ANALYSIS {
@@ -356,6 +383,21 @@ bool Checkpointer::has_connections() {
   return has_any.ok() && has_any.value();
 }
 
+bool Checkpointer::block_opens_after_close() NO_THREAD_SAFETY_ANALYSIS {
+  std::shared_ptr<WalPin> pin = known_pin();
+  if (!pin && state_.mutex.try_lock()) {
+    pin = note_pin();
+    state_.mutex.unlock();
+  }
+  const Result<std::optional<WalProgress>> progress = pin ? pin->index() : std::optional<WalProgress>();
+  if (!progress.ok() || !progress.value() || progress.value()->frames_left() == 0) return false;
+  for (int attempt = 0; attempt < kBlockAttempts && !has_connections(); ++attempt) {
+    if (pin->block_opens()) return true;
+    env_.runtime->sleep_for(kBlockAgainAfter);
+  }
+  return false;
+}
+
 Result<bool> Checkpointer::finish_close() {
   MutexLock lock(mutex_);
   {
@@ -364,12 +406,12 @@ Result<bool> Checkpointer::finish_close() {
   }
   const std::shared_ptr<WalPin> pin = known_pin();
   if (!pin) return true;
-  Result<bool> finished = finish_close_with(pin);
+  Result<bool> finished = finish_close_with(pin, true);
   pin->allow_checkpoints();
   return finished;
 }
 
-Result<bool> Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin) {
+Result<bool> Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin, bool is_told) {
   const std::optional<WalProgress> progress = TRY(pin->index());
   if (!progress || TRY(pin->has_connections())) return true;
   if (pin->is_yielding()) TRY(end_yield(*pin, *progress));
@@ -381,7 +423,7 @@ Result<bool> Checkpointer::finish_close_with(const std::shared_ptr<WalPin>& pin)
     if (!is_current(*pin)) return files_.pin == pin;
     if (!TRY(has_all_in_file(*pin))) return false;
     TRY(empty_wal_if_alone(*pin));
-    are_closes_told_ = true;
+    are_closes_told_ = is_told;
     // The application may overwrite the file at once, and only its time would tell. Under the mutex, as a replica's
     // turn may leave the database with another pin, which would take this change for another program's.
     young = time_until_writes_show(env_.clock, pin->file_as_left());
@@ -432,6 +474,7 @@ Result<bool> Checkpointer::finish(bool lets_go) NO_THREAD_SAFETY_ANALYSIS {
   } else if (files_.pin && mutex_.try_lock()) {
     finished = finish_primary(*files_.pin);
     files_.pin->allow_checkpoints();
+    if (finished.ok() && finished.value()) files_.pin->unblock_opens();  // an eviction opens the file next
     mutex_.unlock();
   }
   if (!finished.ok() || !finished.value()) return finished;
@@ -485,6 +528,7 @@ void Checkpointer::let_go_unshared() {
   const bool was_closed = are_closes_told_ && state_.current().anchor.frame == 0;
   OrphanedWal(state_, {pin.wal(), pin.shm(), &pin.database(), pin.file_as_left(), was_closed})
       .dispose([&pin] { pin.release(); }, may_go ? &last : nullptr);
+  pin.unblock_opens();
   if (may_go && is_unlinked(pin.database())) last.keep_copy(pin.database());
   files_.pin.reset();
 }

@@ -40,6 +40,9 @@ class Checkpointer {
 
   // Whether a connection is known to be open. Waits for no step and no capture.
   bool has_connections();
+  // A program has closed the file, perhaps without telling the node. If that was the last connection and the file lacks
+  // commits, the next open() waits for a step. True: a step is due at once. Waits for no step and no capture.
+  bool block_opens_after_close();
   // Does what SQLite's last close would have done, unless a connection is open: the file gets all commits, and the WAL
   // is emptied. False: the file or its WAL has changed meanwhile, and the caller is to try again.
   Result<bool> finish_close();
@@ -59,7 +62,7 @@ class Checkpointer {
   std::shared_ptr<WalPin> find_pin() REQUIRES(mutex_);
   std::shared_ptr<WalPin> known_pin();
   std::shared_ptr<WalPin> note_pin() REQUIRES(capture_mutex);
-  Result<bool> finish_close_with(const std::shared_ptr<WalPin>& pin) REQUIRES(mutex_);
+  Result<bool> finish_close_with(const std::shared_ptr<WalPin>& pin, bool is_told) REQUIRES(mutex_);
   bool is_current(const WalPin& pin) REQUIRES(capture_mutex);
   Result<Pause> step_with(WalPin& pin) REQUIRES(mutex_);
   bool is_hot(const WalIndexHeader& header) REQUIRES(mutex_);

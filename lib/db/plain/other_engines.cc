@@ -34,13 +34,6 @@ Error turso_refusal(const std::string& sign, const std::string& to_go_back) {
                                 to_go_back};
 }
 
-// Null: no regular file has the name.
-Result<std::unique_ptr<File>> open_if_regular(FileSystem& files, const std::string& path) {
-  const Result<FileInfo> info = files.info(path);
-  if (!info.ok() || !S_ISREG(info.value().mode)) return std::unique_ptr<File>();
-  return files.open_if_there(path, OpenMode::kReadOnly);
-}
-
 }  // namespace
 
 OtherEngines::OtherEngines(FileSystem& files, const std::string& data_dir, const std::string& database_name)
@@ -51,7 +44,7 @@ OtherEngines::OtherEngines(FileSystem& files, const std::string& data_dir, const
       dotfile_marker_(marker_path(data_dir, database_name, "dotfile")) {}
 
 Status OtherEngines::check_not_turso() const {
-  const std::unique_ptr<File> file = TRY(open_if_regular(files_, database_));
+  const std::unique_ptr<File> file = TRY(files_.open_if_regular(database_));
   if (!file || TRY(file->info()).size_bytes == 0) return {};
   if (has_turso_index())
     return turso_refusal("Turso's index lies beside it", "delete " + database_ + std::string(kTursoIndexSuffix));
@@ -70,7 +63,7 @@ bool OtherEngines::has_lock_directory() const {
 
 Status OtherEngines::note_lock_directory() const {
   if (files_.info(dotfile_marker_).ok()) return {};
-  const std::unique_ptr<File> file = TRY(open_if_regular(files_, database_));
+  const std::unique_ptr<File> file = TRY(files_.open_if_regular(database_));
   if (!file) return {};
   std::array<uint8_t, kDatabaseHeaderBytes> bytes{};
   const size_t size_bytes = TRY(file->read_at(0, bytes));

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <memory>
-#include <sstream>
 
+#include "base/words.h"
 #include "changelog/page_codec.h"
 
 namespace litefs {
@@ -36,12 +36,13 @@ Result<std::optional<LastLoss>> read_last_loss(FileSystem& files, Clock& clock, 
   const Bytes bytes = TRY(files.read_all(path, kLastLossBytesMax));
   const int64_t mtime_ns = TRY(files.info(path)).mtime_ns;
   const int64_t file_age_ms = std::max<int64_t>(0, clock.wall_ms() - mtime_ns / 1'000'000);
-  std::istringstream line(std::string(bytes.begin(), bytes.end()));
+  const std::string text(bytes.begin(), bytes.end());
+  Words line(std::string_view(text).substr(0, text.find('\n')));
   LastLoss loss;
   uint64_t boot = 0;
   int64_t boottime_ms = -1;
-  line >> std::hex >> loss.id >> boot >> boottime_ms;
-  if (!std::getline(line.ignore(), loss.database) || boottime_ms < 0)
+  loss.database = line.hex(loss.id).hex(boot).hex(boottime_ms).rest();
+  if (!line || loss.database.empty() || boottime_ms < 0)
     return std::optional(LastLoss{.id = static_cast<uint64_t>(mtime_ns), .age_ms = file_age_ms});
   // The wall clock may have been set since.
   const int64_t now_ms = clock.boottime_ms();

@@ -1,7 +1,5 @@
 #include "db/state/page_finder.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -10,16 +8,6 @@
 #include "sqlite/wal.h"
 
 namespace litefs {
-namespace {
-
-// Null: there is no regular file.
-Result<std::unique_ptr<File>> open_regular_file(FileSystem& files, const std::string& path) {
-  const Result<FileInfo> there = files.info(path);
-  if (there.ok() && !S_ISREG(there.value().mode)) return std::unique_ptr<File>();
-  return files.open_if_there(path, OpenMode::kReadOnly);
-}
-
-}  // namespace
 
 void PageFinder::add_file(File& file) { sources_.push_back({.file = &file}); }
 
@@ -38,7 +26,7 @@ void PageFinder::add_wal(File& wal) {
 }
 
 Result<File*> PageFinder::open(FileSystem& files, const std::string& path) {
-  opened_.push_back(TRY(open_regular_file(files, path)));
+  opened_.push_back(TRY(files.open_if_regular(path)));
   return opened_.back().get();
 }
 
@@ -50,7 +38,7 @@ Status PageFinder::open_file(FileSystem& files, const std::string& path) {
 Status PageFinder::open_database(FileSystem& files, const std::string& path) {
   if (File* wal = TRY(open(files, path + "-wal"))) add_wal(*wal);
   TRY(open_file(files, path));
-  std::unique_ptr<File> file = TRY(open_regular_file(files, path + "-journal"));
+  std::unique_ptr<File> file = TRY(files.open_if_regular(path + "-journal"));
   if (!file) return {};
   Result<std::optional<JournalIndex>> read = JournalIndex::read(std::move(file));
   std::optional<JournalIndex> journal = read.ok() ? std::move(read).value() : std::nullopt;

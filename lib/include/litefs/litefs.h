@@ -163,7 +163,7 @@ typedef struct litefs_options {
    * there is a file, or another part has the key. */
   const char *data_dir;
   /** http.addr: where other nodes reach this one, "HOST:PORT", or ":PORT" for all addresses. Port 0 is any free one
-   * (litefs_address tells). Default ":20202". */
+   * (litefs_address tells). Default: ":20202" for a node with peers or a secret, and no port for any other node. */
   const char *listen;
   /** lease.hostname: what other nodes call this one. Default: the machine's name. */
   const char *hostname;

@@ -442,7 +442,7 @@ typedef struct litefs_import_request {
   unsigned size; /**< sizeof(litefs_import_request) */
   const char* database;
   const char* file;  /**< outside of DATA/db. LITEFS_BUSY if this process has it open */
-  int keeps_present; /**< the state that is replaced becomes a kept copy */
+  int keeps_present; /**< the replaced state is kept until it is removed, and not just for a while */
 } litefs_import_request;
 
 #define LITEFS_IMPORT_REQUEST_INIT \

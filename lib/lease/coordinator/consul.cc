@@ -68,7 +68,8 @@ class Consul final : public Coordinator {
         CoordinatorEntries entries{find(lock.value(), link_.lock_key()), find(durable.value(), link_.record_key()),
                                    find(durable.value(), link_.note_key())};
         if (lock.value().at(0)["Session"].text().empty()) entries.lock.value.clear();
-        done(std::move(entries));
+        const bool has_cluster = entries.note.version != 0 && !entries.note.value.starts_with(hex16(0));
+        has_cluster ? done(std::move(entries)) : add_trace(std::move(entries), done);
       });
     });
   }
@@ -116,6 +117,26 @@ class Consul final : public Coordinator {
 
   std::string catalog_node() const { return (link_.prefix().empty() ? link_.lock_key() : link_.prefix()) + "/litefs"; }
   long tolerated_refusal() const { return link_.prefix().empty() ? 403 : 200; }
+
+  // LiteFS keeps its cluster's id beside the lock, and never removes it.
+  void add_trace(CoordinatorEntries entries, const OnRead& done) {
+    const std::string key = link_.lock_key() + "/clusterid";
+    const HttpRequest request{.method = "GET", .url = key_path(key) + "?consistent"};
+    authorized().call(request, CoordinatorLink::kAnyStatus, [=, this](Result<HttpAnswer> answer) mutable {
+      if (!answer) return done(answer.error());
+      if (answer.value().status == 200) {
+        entries.trace = "Consul's key " + key +
+                        " shows that LiteFS has had data here. Stop this node, bring that data in by 'litefs migrate "
+                        "OLD-DATA-DIR' and start it again";
+      } else if (answer.value().status == 403) {
+        entries.trace = "it cannot tell whether LiteFS has had data here. Give Consul's token read access to key \"" +
+                        key + "\"";
+      } else if (answer.value().status != 404) {
+        return done(link_.reject(answer.value()));
+      }
+      done(std::move(entries));
+    });
+  }
 
   std::string needed_rights() const {
     return "the token (the URL's password, CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN) needs write access to key \"" +

@@ -24,6 +24,7 @@ struct CoordinatorEntries {
   CoordinatorEntry record{};
   CoordinatorEntry note{};
   int64_t record_age_ms = 0;  // it has stood still for at least so long
+  std::string trace{};        // as LeaseState has it
 };
 
 struct CoordinatorChange {
@@ -63,6 +64,8 @@ class Coordinator {
   virtual void ask_holder(Epoch /*epoch*/) {}
   virtual void watch_requests(Epoch /*epoch*/, OnRequest /*on_request*/) {}  // NOLINT(performance-unnecessary-value-param)
   virtual void hurry() {}
+  // Why ask_holder() has left the holder of that epoch alone, with advice. Empty: it has not.
+  virtual std::string why_not_asked(Epoch /*epoch*/) const { return ""; }
 
   // For a quiet holder (coordinator_lease.cc). Tells the holder that this node is there.
   virtual void call_holder(const LeaseDone& /*done*/) {}

@@ -102,7 +102,7 @@ class CoordinatorLease final : public Lease {
     if (!failure_.empty() || tenure_) return failure_;
     if (!view_.was_read()) return "the coordinator has not answered yet";
     if (view_.is_foreign()) return "another program holds the lease's key, LiteFS perhaps";
-    if (view_.state().holder) return "";
+    if (view_.state().holder) return coordinator_->why_not_asked(view_.state().epoch);
     if (!wants_lease()) return "nobody holds the lease, and this node is no candidate";
     return now_ms() < free_at_ms() ? "nobody holds the lease; this node waits until no other can count on it" : "";
   }
@@ -141,7 +141,10 @@ class CoordinatorLease final : public Lease {
   bool wants_lease() const { return is_candidate_ || view_.is_released_to_self(); }
 
   int64_t free_at_ms() const {
-    return std::max(view_.free_at_ms(listener_->highest_epoch()), is_anothers() ? stands_back_until_ms_ : 0);
+    // An epoch of another lease does not show that this one has had a holder.
+    const Epoch heard = listener_->highest_epoch();
+    return std::max(view_.free_at_ms(heard > environment_.granted_elsewhere ? heard : Epoch()),
+                    is_anothers() ? stands_back_until_ms_ : 0);
   }
 
   void wake() {
@@ -241,7 +244,7 @@ class CoordinatorLease final : public Lease {
     tenure_ = Tenure{.epoch = epoch, .until_ms = until_ms};
     if (!wants_lease()) return begin_release(NodeId{});
     watch_requests();
-    told_ = {environment_.self, epoch, view_.state().note, environment_.self.node};
+    told_ = {environment_.self, epoch, view_.state().note, environment_.self.node, view_.state().trace};
     listener_->lease_acquired(told_, until_ms);
   }
 

@@ -7,7 +7,8 @@
 // That the lock is gone proves nothing: a session may be revoked, and a coordinator may come back empty, while the
 // holder counts on its deadline. So a candidate takes the lease only when the record says that it was released, or when
 // the candidate has seen the record stand still for the holder's TTL. The candidate does not wait for the session then,
-// which Consul lets live for twice its TTL. Only a node that has never heard of an epoch trusts an empty coordinator.
+// which Consul lets live for twice its TTL. A node trusts an empty coordinator only if it has heard of no epoch, or
+// only of those of a lease in another place.
 //
 // etcd keeps every version of the record until it is compacted: run it with --auto-compaction-retention.
 //

@@ -52,6 +52,7 @@ Status CoordinatorView::update(const CoordinatorEntries& entries, int64_t now_ms
   if (entries.record.version != 0) state_.epoch = record_.epoch;
   state_.acquired_by = record_.node;
   if (entries.note.version != 0) state_.note = note.value();
+  state_.trace = entries.trace;
   if (record_.epoch >= highest_epoch_) {
     highest_epoch_ = record_.epoch;
     highest_epoch_ttl_ms_ = record_.ttl_ms;

@@ -245,8 +245,11 @@ Objection Deliberation::find_leader() {
 }
 
 Objection Deliberation::check_beginning() {
-  if (is(Occasion::kStart) && !elects_ && self_.cluster_id == 0 && !has_history() && must_exist())
-    return answer(Verb::kRefuse, std::string(kMustExist) + ". Restore its backup, or remove cluster.id to begin anew");
+  if (is(Occasion::kStart) && !elects_ && self_.cluster_id == 0 && !has_history()) {
+    const std::string obstacle =
+        must_exist() ? std::string(kMustExist) + ". Restore its backup" : e_.disk.beginning_obstacle;
+    if (!obstacle.empty()) return answer(Verb::kRefuse, obstacle + ", or remove the section cluster to begin anew");
+  }
   if (!is(Occasion::kElection)) return {};
   if (!elects_) return plan_.cluster != 0 || e_.has_asked ? Objection() : wait_for(Source::kNodes, kMayHaveData);
   if (is_in_bucket_ && backup_.presence == Presence::kUnknown) return wait_for_backup();
@@ -286,6 +289,10 @@ Objection Deliberation::check_first_sources() {
     missing = "the lease has lost the list of voters, which " + (*veteran)->url + " still has. Let such a node lead";
   } else if (must_exist() && !found_history) {
     missing = std::string(kMustExist) + ". Start a node that has it";
+  } else if (!e_.disk.beginning_obstacle.empty() && !found_history) {
+    missing = e_.disk.beginning_obstacle;
+  } else if (!e_.lease.trace.empty() && !anybody(Holdings::kFiles)) {
+    missing = "this node is empty, and " + e_.lease.trace;
   } else if (names_source && !has_source) {
     missing = "the first data is to come from " + lease.first_data +
               " (cluster.first-data), which has shown none. Start that node with its databases";
@@ -398,11 +405,20 @@ Objection Deliberation::check_static_start() {
   const auto is_self = [&](const Roster::Node& node) { return node.peer.node == self_.node; };
   plan_.begins_generation = !std::ranges::all_of(roster.nodes, is_self);
   plan_.roster = Roster();
-  if (!plan_.begins_generation || self_.seen_of == self_.node || heard_.size() > e_.peers.size()) return {};
-  if (e_.has_waited && is_majority(roster.voters, answers)) return {};
+  if (!plan_.begins_generation) return {};
+  // The epoch of this start is taken from the clock, and would outrank all that the other nodes elect from now on.
+  for (const Witness* witness : heard_) {
+    if (witness == &e_.self || (witness->answer->epoch == Epoch() && witness->answer->durability.empty())) continue;
+    return answer(Verb::kRefuse, "the node at " + witness->url +
+                                     " still has the elected lease. To change the lease, stop all nodes, set "
+                                     "'lease.type: static' on each, and start the primary last");
+  }
+  // A primary that has crashed cannot know whether the others have elected a successor.
+  const bool has_majority = roster.voters.empty() ? self_.seen_of == self_.node : is_majority(roster.voters, answers);
+  if (heard_.size() > e_.peers.size() || (has_majority && (e_.has_waited || self_.seen_of == self_.node))) return {};
   return wait_for(Source::kNodes,
-                  "this node was not the last elected primary, and may lack commits. Start the other nodes first; or "
-                  "remove " +
+                  "another node may have been elected since this node ran, and may have later commits. Start the other "
+                  "nodes first; or remove " +
                       options_.data_dir + "/roster to go on from what is here");
 }
 

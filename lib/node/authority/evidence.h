@@ -76,6 +76,8 @@ struct DiskEvidence {
   std::string pledge{};  // as outage.h has it. Empty: the node has none
   LastFollowers followers{};
   int64_t started_wall_ms = 0;  // of this run
+  // Why cluster.first-data lets this node begin no cluster (node/core/traces.h). Empty: it does, or is not set.
+  std::string beginning_obstacle{};
 };
 
 struct LeaseEvidence {
@@ -86,6 +88,7 @@ struct LeaseEvidence {
   std::string trouble{};       // why it is unknown; empty: it has been read
   bool was_released = false;   // by the primary of `roster`, so its term has ended
   Epoch resumable{};           // the last epoch whose primary has asked this node in order to resume (outage.h)
+  std::string trace{};         // as LeaseState has it
 };
 
 struct BackupEvidence {

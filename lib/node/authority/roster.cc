@@ -1,9 +1,8 @@
 #include "node/authority/roster.h"
 
-#include <sstream>
-
 #include "base/region.h"
 #include "base/stored_format.h"
+#include "base/words.h"
 #include "config/hostname.h"
 
 namespace litefs {
@@ -68,39 +67,40 @@ std::string Roster::text() const {
 Result<Roster> Roster::parse(const std::string& text) {
   TRY(check_not_later(as_bytes(text), "litefs-roster 1", "the lease's list of nodes"));
   Roster roster;
-  std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);) {
-    std::istringstream in(line);
+  bool has_epoch = false;
+  for (const std::string_view line : parts_of(text, '\n')) {
+    Words in(line);
     std::string key;
-    if (!(in >> key)) continue;
-    if (key == "epoch") in >> roster.epoch.value >> std::hex >> roster.primary.value;
-    if (key == "quorum") in >> roster.has_quorum_commits;
-    if (key == "all-voters") in >> roster.has_all_voter_commits;
-    if (key == "half-may-lead") in >> roster.half_may_lead;
-    if (key == "dropped") in >> std::hex >> roster.dropped.value;
-    if (key == "held") in >> roster.holds_application;
-    if (key == "stays") in >> roster.stays_ms;
-    if (key == "voter") in >> std::hex >> roster.voters.emplace_back().value;
-    if (key == "first") in >> std::hex >> roster.first_data.value;
-    if (NodeId node; key == "stamp" && in >> std::hex >> node.value) in >> std::dec >> roster.stamps[node];
-    if (NodeId node; key == "durability" && in >> std::hex >> node.value >> std::ws)
-      std::getline(in, roster.durabilities[node]);
-    if (NodeId node; key == "at-home" && in >> std::hex >> node.value) roster.home.candidates.insert(node);
-    if (int choice = 0; key == "home" && in >> roster.home.region >> roster.home.returns >> choice) {
+    if (!in.word(key)) continue;
+    if (key == "epoch") has_epoch = static_cast<bool>(in.number(roster.epoch.value).hex(roster.primary.value));
+    if (key == "quorum") in.number(roster.has_quorum_commits);
+    if (key == "all-voters") in.number(roster.has_all_voter_commits);
+    if (key == "half-may-lead") in.number(roster.half_may_lead);
+    if (key == "dropped") in.hex(roster.dropped.value);
+    if (key == "held") in.number(roster.holds_application);
+    if (key == "stays") in.number(roster.stays_ms);
+    if (key == "voter") in.hex(roster.voters.emplace_back().value);
+    if (key == "first") in.hex(roster.first_data.value);
+    if (NodeId node; key == "stamp" && in.hex(node.value)) in.number(roster.stamps[node]);
+    if (NodeId node; key == "durability" && in.hex(node.value)) roster.durabilities[node] = in.rest();
+    if (NodeId node; key == "at-home" && in.hex(node.value)) roster.home.candidates.insert(node);
+    if (int choice = 0; key == "home" && in.word(roster.home.region).number(roster.home.returns).number(choice))
       roster.home.choice = static_cast<Home::Choice>(std::clamp(choice, 0, 2));
-      if (!is_region_name(roster.home.region)) in.setstate(std::ios::failbit);
-    }
     if (key == "late") {
       Latecomer& late = roster.latecomers.emplace_back();
-      in >> late.url >> late.has_files;
+      in.word(late.url).number(late.has_files);
     }
     if (key == "node") {
       Node& node = roster.nodes.emplace_back();
-      in >> std::hex >> node.peer.node.value >> node.is_in_sync >> node.peer.url >> node.peer.hostname;
+      in.hex(node.peer.node.value).number(node.is_in_sync).word(node.peer.url).word(node.peer.hostname);
       if (node.peer.url == "-") node.peer.url.clear();
     }
-    if (!in) return Error(ErrorCode::kCorrupt, "the lease's list of nodes has the line '" + roster_word(line) + "'");
+    if (in && (key != "home" || is_region_name(roster.home.region))) continue;
+    return Error(ErrorCode::kCorrupt,
+                 "the lease's list of nodes has the line '" + roster_word(std::string(line)) + "'");
   }
+  // Unknown keys are skipped, so any text would pass as a list without voters.
+  if (!text.empty() && !has_epoch) return Error(ErrorCode::kCorrupt, "the lease's list of nodes has no epoch");
   std::sort(roster.voters.begin(), roster.voters.end());
   return roster;
 }

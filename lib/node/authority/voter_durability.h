@@ -38,6 +38,7 @@ class VoterDurability {
   // The text without the front end. It is the same on voters that agree.
   std::string levels_text() const;
 
+  const DurabilityOptions& levels() const { return levels_; }
   const Durability& of(const std::string& name) const { return levels_.wanted_of(name); }
   // A database name for each rule, and one that stands for all other databases.
   std::vector<std::string> sample_names() const;

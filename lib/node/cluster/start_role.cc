@@ -8,6 +8,7 @@
 #include "node/authority/lineage.h"
 #include "node/cluster/identity.h"
 #include "node/cluster/other_nodes.h"
+#include "node/core/traces.h"
 
 namespace litefs {
 namespace {
@@ -76,13 +77,12 @@ Result<Options> with_start_role(const NodeEnvironment& environment, const Option
   TRY(settle_identity(environment, options, node));
   Evidence evidence{.occasion = Occasion::kStart, .options = options, .self = own_witness(node, "")};
   if (TRY(has_known_databases(environment.files, options))) evidence.self.holdings = Holdings::kHistory;
-  if (!options.lease.first_data.empty() && node.epochs().synced != Epoch())
-    environment.log.info("the cluster has begun: remove cluster.first-data, or empty nodes can begin a second one");
   if (options.lease.elects()) {
     const Decision decision = decide(evidence);
     if (decision.verb != Decision::Verb::kFollow) return decision.error();
     return options;
   }
+  if (node.cluster() == 0) evidence.disk.beginning_obstacle = beginning_obstacle(environment.files, options);
   const std::string configured = options.candidate ? kSelf : configured_primary(options);
   std::string primary = node.promoted().empty() ? configured : node.promoted();
   if (primary == kSelf) primary = TRY(find_static_primary(environment, evidence, node));

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <sstream>
 #include <string_view>
 
 #include "base/stored_format.h"
+#include "base/words.h"
 #include "db/kept/lost_state.h"
 #include "db/state/control.h"
 #include "env/data_layout.h"
@@ -64,12 +64,12 @@ Result<std::string> stored_text(FileSystem& files, const std::string& path) {
   return std::string(bytes.begin(), bytes.end());
 }
 
-Status check_format_line(const std::string& line, const std::string& data_dir) {
-  std::istringstream words(line);
+Status check_format_line(std::string_view line, const std::string& data_dir) {
+  Words words(line);
   std::string name;
   uint64_t version = 0;
-  if (!(words >> name)) return {};
-  if (!(words >> version)) {
+  if (!words.word(name)) return {};
+  if (!words.number(version)) {
     return Error(ErrorCode::kCorrupt, formats_path(data_dir) + " is damaged: remove it if no later release of " +
                                           "liblitefs has run on this data directory");
   }
@@ -104,8 +104,8 @@ Status mark_replicas_as_served(FileSystem& files, const std::string& data_dir) {
 }  // namespace
 
 Status check_data_formats(FileSystem& files, const std::string& data_dir) {
-  std::istringstream lines(TRY(stored_text(files, formats_path(data_dir))));
-  for (std::string line; std::getline(lines, line);) TRY(check_format_line(line, data_dir));
+  const std::string text = TRY(stored_text(files, formats_path(data_dir)));
+  for (const std::string_view line : parts_of(text, '\n')) TRY(check_format_line(line, data_dir));
   return {};
 }
 

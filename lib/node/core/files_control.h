@@ -7,12 +7,14 @@
 #include <functional>
 #include <string>
 
+#include "base/log.h"
 #include "base/result.h"
 #include "base/types.h"
 
 namespace litefs {
 
 struct FilesStatus;
+struct Options;
 
 // Of the changes that programs have made to a replica's files, and that do not last (files/stray_changes.h).
 struct StrayCounts {
@@ -30,6 +32,10 @@ class FilesControl {
   };
 
   virtual ~FilesControl() = default;
+  // Before the node opens its databases: commits the files that have changed since its stop to the archive's file, as
+  // any program may write a stopped node's database. If none has changed, the archive is only read.
+  virtual Status store_offline_changes(const Options& options, const Log& log,
+                                       const std::function<bool()>& is_cancelled) = 0;
   // Waits until every file that was written, renamed, linked or removed by now is committed to the archive. On a
   // replica it fails if there are such files that it keeps for its next term. A file that cannot be stored fails it
   // too, unless it is for a response: that goes by refusals().

@@ -7,6 +7,7 @@ node_sources += files(
   'pulse.cc',
   'request_gate.cc',
   'retried_writes.cc',
+  'traces.cc',
   'version.cc',
   'watchers.cc',
 )

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <sstream>
 #include <utility>
 
 #include "base/stored_format.h"
+#include "base/words.h"
 #include "changelog/page_codec.h"
 #include "env/birth_time.h"
 #include "env/process.h"
@@ -17,8 +17,6 @@ namespace {
 constexpr size_t kNodeFileBytesMax = 16384;
 constexpr size_t kReplicaUrlBytesMax = 512;
 constexpr size_t kFollowerUrlBytesMax = 300;  // so that the file stays within the size that every release reads
-// Of parse()'s 18 digits: a node that was told of more could not start again. One is left for each start.
-constexpr uint64_t kEpochMax = 99'999'999'999'999'999;
 
 // "another litefs (pid 42)"; without the number where it cannot be read.
 std::string holder_of(File& lock) {
@@ -69,11 +67,20 @@ Status NodeFile::check(FileSystem& files, const std::string& data_dir) {
   return {};
 }
 
-Result<uint64_t> NodeFile::cluster_of(FileSystem& files, const std::string& data_dir) {
+Result<NodeFile::Identity> NodeFile::peek(FileSystem& files, const std::string& data_dir) {
   const std::string path = data_dir + "/node";
-  if (!TRY(files.exists(path))) return uint64_t{0};
+  if (!TRY(files.exists(path))) return Identity();
   const Bytes text = TRY(files.read_all(path, kNodeFileBytesMax));
-  return TRY(parse(std::string(text.begin(), text.end()), path)).cluster;
+  return parse(std::string(text.begin(), text.end()), path);
+}
+
+Result<uint64_t> NodeFile::cluster_of(FileSystem& files, const std::string& data_dir) {
+  return TRY(peek(files, data_dir)).cluster;
+}
+
+Result<bool> NodeFile::has_own_epoch(FileSystem& files, const std::string& data_dir) {
+  const Identity identity = TRY(peek(files, data_dir));
+  return identity.node != NodeId() && identity.epoch_of == identity.node;
 }
 
 // Closing would leave the lock to a forked process that has a copy of the descriptor.
@@ -101,14 +108,14 @@ Status NodeFile::read() {
 
 Result<NodeFile::Identity> NodeFile::parse(const std::string& text, const std::string& path) {
   Identity identity;
-  std::istringstream in(text);
+  Words in(text);
   std::string key, value, sum;
   bool known = false;
   auto corrupt = [&](const std::string& why) {
     return Error(ErrorCode::kCorrupt,
                  path + ": " + why + ". Without the file, the node keeps its databases and joins under a new id");
   };
-  while (in >> key >> value) {
+  while (in.word(key).word(value)) {
     if (key == "litefs-node") {
       if (value != "1") return written_by_later_release(path + " (format version " + value + ")");
       known = true;

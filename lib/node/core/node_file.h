@@ -59,6 +59,8 @@ class NodeFile {
   static Status check(FileSystem& files, const std::string& data_dir);
   // The same, and answers the cluster's id. 0: the directory has none yet.
   static Result<uint64_t> cluster_of(FileSystem& files, const std::string& data_dir);
+  // The same, and answers whether the last epoch that the directory has seen is its own node's.
+  static Result<bool> has_own_epoch(FileSystem& files, const std::string& data_dir);
 
   NodeId node();
   uint64_t cluster();
@@ -133,6 +135,8 @@ class NodeFile {
   // Stores what `edit` makes of the identity, if that is another one.
   Status change(const std::function<void(Identity&)>& edit);
   Status read();
+  // Without the file the identity is empty.
+  static Result<Identity> peek(FileSystem& files, const std::string& data_dir);
   static Result<Identity> parse(const std::string& text, const std::string& path);
 
   FileSystem& files_;

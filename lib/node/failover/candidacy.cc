@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/planted_bug.h"
 #include "node/authority/lineage.h"
+#include "node/core/traces.h"
 
 namespace litefs {
 namespace {
@@ -50,6 +51,9 @@ Result<Decision> Candidacy::run() {
 Result<Decision> Candidacy::deliberate(Epoch epoch) {
   std::vector<Witness> peers;
   const int64_t began_ms = now_ms();
+  // A disk that has been in the cluster is not a missing one, also if the cluster has no database yet.
+  const bool is_new = parts_.node.epochs().synced == Epoch();
+  const std::string obstacle = is_new ? beginning_obstacle(parts_.env.files, parts_.options) : "";
   for (int rounds = 0;;) {
     Evidence evidence = parts_.own_evidence(Occasion::kElection, terms_.url);
     evidence.is_forced = terms_.is_forced;
@@ -60,6 +64,8 @@ Result<Decision> Candidacy::deliberate(Epoch epoch) {
     evidence.lease = {.cluster = terms_.cluster_id, .roster = terms_.roster, .has_lost_note = has_lost_note_};
     evidence.lease.was_released = terms_.was_released;
     evidence.lease.resumable = terms_.resumable;
+    evidence.lease.trace = terms_.trace;
+    evidence.disk.beginning_obstacle = obstacle;
     evidence.backup = backup_;
     Decision decision = decide(evidence);
     if (decision.verb == Decision::Verb::kLead) return decision;

@@ -28,6 +28,7 @@ class Candidacy {
     bool is_forced = false;     // goes on with those that answer
     bool was_released = false;  // as LeaseEvidence has it
     Epoch resumable;            // likewise
+    std::string trace;          // likewise
     // These are called on the loop's thread.
     std::function<std::vector<std::string>()> others;
     std::function<bool()> is_over;

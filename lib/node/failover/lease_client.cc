@@ -8,6 +8,7 @@
 #include "node/cluster/identity.h"
 #include "node/cluster/read_replica.h"
 #include "node/core/bucket_control.h"
+#include "node/core/traces.h"
 #include "tls/security.h"
 
 namespace litefs {
@@ -45,7 +46,10 @@ Status LeaseClient::make_elected() {
     return {};
   }
   const auto make = type == LeaseType::kRaft ? raft_lease : type == LeaseType::kEtcd ? etcd_lease : consul_lease;
-  std::unique_ptr<LeaseThread> lease = TRY(LeaseThread::open(environment(), [&](const LeaseEnvironment& own) {
+  // After an error the node waits as for a store that has lost the lease.
+  const Result<bool> has_moved = type == LeaseType::kRaft ? false : note_lease_place(env.files, options);
+  std::unique_ptr<LeaseThread> lease = TRY(LeaseThread::open(environment(), [&](LeaseEnvironment own) {
+    if (has_moved.ok() && has_moved.value()) own.granted_elsewhere = parts_.node.epoch();
     return env.bucket ? env.bucket->make_lease(own) : make(own, options.lease);
   }));
   elected_ = lease.get();

@@ -31,20 +31,28 @@ Status PrimaryActivation::run() {
   terms.store_note = [this](const LeaseNote& note, LeaseDone done) {
     machine_.lease.backend().store(note, std::move(done));
   };
+  Status has_voters;
   const auto read_terms = [&] {
     terms.epoch = term_->epoch();
     terms.cluster_id = parts_.node.cluster_of_lease(term_->lease().note.cluster_id);
     terms.roster = machine_.lease.roster();
     // A coordinator that was emptied or restored may have lost a note that dropped this node from the voters.
     const Result<Roster> noted = Roster::parse(term_->lease().note.text);
+    if (!noted.ok() && !machine_.election.is_forced()) has_voters = noted.error();
     if (!noted.ok() || noted.value() != terms.roster) terms.roster = terms.roster.needing_majority();
     terms.url = machine_.settings.url;
     terms.is_promoted = term_->is_promoted();
     terms.is_forced = machine_.election.is_forced();
     terms.was_released = !machine_.lease.observed().holder && machine_.lease.observed().epoch == terms.roster.epoch;
+    terms.trace = term_->lease().trace;
     terms.resumable = machine_.outage.resumable();
   };
   if (!term_->run(read_terms)) return term_is_over();
+  if (!has_voters.ok()) {
+    return Error(ErrorCode::kInvalid, has_voters.error().message() +
+                                          ", so this node cannot find the acknowledged writes. Let another node "
+                                          "lead, or go on from what is here by 'litefs promote -force'");
+  }
   parts_.gate.forget_doubts();
   // One that still captures stands where it does, and can fetch nothing.
   if (parts_.databases.is_due()) static_cast<void>(machine_.jobs.align_for(RoleJobs::kAlignMs).ok());

@@ -7,6 +7,7 @@
 #include "node/cluster/identity.h"
 #include "node/cluster/start_role.h"
 #include "node/core/death_witness.h"
+#include "node/core/traces.h"
 #include "node/failover/candidacy.h"
 
 namespace litefs {
@@ -17,6 +18,14 @@ constexpr int64_t kRoleTickMs = 100;
 constexpr int64_t kStepDownEarlyMs = 30;
 // With lease.promote: on-write, the writers that have waited get so long before the lease goes on.
 constexpr int64_t kTermMinMs = 500;
+
+void note_beginning_soon(const RoleParts& parts, RoleJobs& jobs) {
+  if (parts.options.lease.first_data.empty()) return;
+  jobs.post([&parts] {
+    if (const Status noted = note_beginning(parts.env.files, parts.options); !noted.ok())
+      parts.env.log.error("cannot note that the cluster has begun, so remove cluster.first-data").error(noted.error());
+  });
+}
 
 }  // namespace
 
@@ -101,6 +110,7 @@ void RoleMachine::serve(int64_t primary_wait_ms) {
     tracker_.make_replica(primary_wait_ms, [this] {
       trouble_.clear();
       election_.follows();
+      note_beginning_soon(parts_, jobs_);
     });
     lease_.backend().start(*this);
     ticker_->start(0, kRoleTickMs);
@@ -477,6 +487,7 @@ void RoleMachine::announce() {
   ahead_.reset();
   trouble_.clear();
   election_.won();
+  note_beginning_soon(parts_, jobs_);
   outage_.became_primary();
   announced_ms_ = loop_.now_ms();
   tracker_.became_primary(term->epoch());

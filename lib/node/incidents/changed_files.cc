@@ -1,7 +1,8 @@
 #include "node/incidents/changed_files.h"
 
-#include <sstream>
+#include <array>
 
+#include "base/words.h"
 #include "db/state/paths.h"
 
 namespace litefs {
@@ -17,15 +18,14 @@ Result<std::vector<ChangedFile>> read_changed_files(FileSystem& files, const std
   std::vector<ChangedFile> all;
   if (!TRY(files.exists(data_dir + kChangedFilesName))) return all;
   const Bytes bytes = TRY(files.read_all(data_dir + kChangedFilesName, kChangedFilesBytesMax));
-  std::istringstream lines(std::string(bytes.begin(), bytes.end()));
-  for (std::string line; std::getline(lines, line);) {
-    std::istringstream in(line);
+  const std::string text(bytes.begin(), bytes.end());
+  for (const std::string_view line : parts_of(text, '\n')) {
+    Words in(line);
     ChangedFile file;
-    in >> std::hex >> file.checksum.value >> file.found_ms;
-    if (!std::getline(in.ignore(), file.name, '\t') || !check_database_name(file.name).ok()) continue;
-    std::getline(in, file.way_back, '\t');
-    std::getline(in, file.rejected, '\t');
-    std::getline(in, file.follows);
+    in.hex(file.checksum.value).hex(file.found_ms);
+    const std::array fields{&file.name, &file.way_back, &file.rejected, &file.follows};
+    for (const auto& [field, part] : std::views::zip(fields, parts_of(in.rest(), '\t'))) *field = part;
+    if (!in || !check_database_name(file.name).ok()) continue;
     all.push_back(file);
   }
   return all;
@@ -36,12 +36,12 @@ Status add_changed_file(FileSystem& files, const std::string& data_dir, const Ch
   std::erase_if(all, [&](const ChangedFile& one) { return one.name == file.name && one.checksum == file.checksum; });
   if (all.size() >= kChangedFilesMax) all.erase(all.begin());
   all.push_back(file);
-  std::ostringstream out;
+  std::string text;
   for (const ChangedFile& one : all) {
-    out << std::hex << one.checksum.value << '\t' << one.found_ms << '\t' << one.name << '\t' << one.way_back << '\t'
-        << one.rejected << '\t' << one.follows << '\n';
+    text += hex16(one.checksum.value) + '\t' + hex16(static_cast<uint64_t>(one.found_ms)) + '\t' + one.name + '\t' +
+            one.way_back + '\t' + one.rejected + '\t' + one.follows + '\n';
   }
-  return files.write_atomically(data_dir + kChangedFilesName, as_bytes(out.str()));
+  return files.write_atomically(data_dir + kChangedFilesName, as_bytes(text));
 }
 
 // Lost states and salvaged files have their checksum in their names. A file that was taken unread has none.

@@ -1,9 +1,9 @@
 #include "node/incidents/stall_meter.h"
 
-#include <sstream>
 #include <utility>
 
 #include "base/unit_text.h"
+#include "base/words.h"
 
 namespace litefs {
 
@@ -35,7 +35,7 @@ StallMeter::Reading StallMeter::read() {
   Reading reading{.at_ms = env_.clock.boottime_ms()};
   uint8_t text[80];
   const Result<size_t> size = account_ ? account_->read_at(0, text) : size_t{0};
-  if (size.ok()) std::istringstream(std::string(text, text + size.value())) >> reading.ran_ns >> reading.queued_ns;
+  if (size.ok()) Words(std::string(text, text + size.value())).number(reading.ran_ns).number(reading.queued_ns);
   return reading;
 }
 

@@ -47,6 +47,7 @@ NodeIdentity PrimaryRole::identity() {
   NodeIdentity self{node_.cluster(), node_.node(), epoch_, options_.hostname, options_.url};
   self.software = this_software();
   self.durability = options_.durability;
+  self.lease_digest = options_.lease_digest;
   return self;
 }
 

@@ -22,7 +22,8 @@ struct PrimaryRoleOptions {
   std::string primary_url;  // told to replicas that come to a node that is not primary
   std::function<void(const NodeIdentity& replica, wire::Turn said)> turn{};
   std::function<void(NodeId replica)> replica_left{};
-  std::string durability{};  // as NodeIdentity has it
+  std::string durability{};   // as NodeIdentity has it
+  uint64_t lease_digest = 0;  // likewise
 };
 
 class PrimaryRole final : public PrimarySource {

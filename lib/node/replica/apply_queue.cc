@@ -10,8 +10,9 @@ namespace litefs {
 namespace {
 
 constexpr int64_t kApplyDelayMs = 2;
-// On a standby, and in a stream of commits that wait.
+// In a stream of commits that wait.
 constexpr int64_t kBatchApplyDelayMs = 10;
+constexpr int64_t kStandbyApplyDelayMs = 25;
 constexpr uint64_t kStreamLengthMin = 16;
 // A job takes splices until they reach one of these. Waiting jobs are limited too, and 4 GiB make 16,384 splices.
 constexpr size_t kSplicesInJobMax = 16;
@@ -186,8 +187,8 @@ void ApplyQueue::apply_soon() {
   stream_length_ = now_ms - std::exchange(deferred_ms_, now_ms) <= kApplyDelayMs ? stream_length_ + 1 : 0;
   if (std::exchange(is_apply_due_, true)) return;
   if (!apply_timer_) apply_timer_ = threads_.loop.timer([this] { apply_deferred(); });
-  const bool is_in_stream = stream_length_ >= kStreamLengthMin;
-  apply_timer_->start(pace_ == Pace::kStandby || is_in_stream ? kBatchApplyDelayMs : kApplyDelayMs);
+  const int64_t delay_ms = stream_length_ >= kStreamLengthMin ? kBatchApplyDelayMs : kApplyDelayMs;
+  apply_timer_->start(pace_ == Pace::kStandby ? kStandbyApplyDelayMs : delay_ms);
 }
 
 void ApplyQueue::apply_deferred() {

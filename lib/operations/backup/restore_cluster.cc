@@ -208,6 +208,7 @@ class ClusterRestore {
       const std::map<std::string, Position> before = TRY(live_positions(context_.node, entry.name));
       ImportRequest import{
           .file = path, .name = entry.name, .wait = request_.wait, .checksum = entry.state.position.checksum};
+      if (is_present_stored_) import.stay.reset();  // the backup is the way back
       if (entry.name == kArchiveName) {
         TRY(keep_cursors(path, !before.empty()));
         import.checksum = TRY(read_file_content(files_, path)).checksum;

@@ -64,7 +64,7 @@ int litefs_import(litefs_node* node, const litefs_import_request* request, litef
     const std::string file = TRY(outside_path(operation, request->file));
     TRY(operation.check_vfs());
     TRY(check_not_open_here(file));
-    const ImportRequest import{file, name, operation.settings().wait, request->keeps_present != 0};
+    const ImportRequest import{file, name, operation.settings().wait, stay_of_replaced(request->keeps_present != 0)};
     return tell_transferred(import_database(operation.files(), import, operation), operation, take, context);
   });
 }

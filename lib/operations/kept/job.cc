@@ -14,9 +14,8 @@ Result<std::string> do_job(FileSystem& files, const OperationJob& job, Operation
   if (job.kind == Kind::kDelete) return delete_confirmed(files, job.name, job.force, context);
   if (job.kind == Kind::kRemoveKept) return remove_as_node_user(files, job.ids, context);
   if (job.kind == Kind::kImport) {
-    const bool keeps_present = job.keeps_present || !job.after.empty();
-    return import_database(
-        files, {.file = job.file, .name = job.name, .keeps_present = keeps_present, .after = job.after}, context);
+    const ReplacedState::Stay stay = stay_of_replaced(job.keeps_present || !job.after.empty());
+    return import_database(files, {.file = job.file, .name = job.name, .stay = stay, .after = job.after}, context);
   }
   const std::string id = job.ids.empty() ? "" : job.ids[0];
   if (job.kind == Kind::kUndelete) return undelete_databases(files, {job.name, id, job.force}, context);

@@ -45,7 +45,8 @@ class KeptRestorer {
   Result<ImportRequest> export_for_import() {
     const std::string file = TRY(temporary_.make("kept")) + "/copy-" + percent_encode(copy_.id);
     TRY(export_kept_copy(files_, copy_, {file, {.bases = request_.bases}, true}, context_));
-    ImportRequest import{.file = file, .name = name_, .wait = request_.wait, .keeps_present = true};
+    ImportRequest import{
+        .file = file, .name = name_, .wait = request_.wait, .stay = ReplacedState::Stay::kUntilRemoved};
     // A lost state may have got its checksum from a file that was already damaged.
     if (copy_.kind == KeptCopy::Kind::kLost) return import;
     const std::string& id = copy_.state_id;

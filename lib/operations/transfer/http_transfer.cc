@@ -62,7 +62,7 @@ Result<bool> send_import(File& file, uint64_t size_bytes, const ImportRequest& r
                          const std::function<void(uint64_t)>& progress) {
   // No parameters of /import: an earlier release would ignore them.
   const std::string route = !request.after.empty()  ? "/kept/continue?after=" + percent_encode(request.after) + "&"
-                            : request.keeps_present ? "/kept/import?"
+                            : request.stay == ReplacedState::Stay::kUntilRemoved ? "/kept/import?"
                                                     : "/import?";
   TRY(call.begin("POST", route + "name=" + percent_encode(request.name), size_bytes));
   Bytes buffer;

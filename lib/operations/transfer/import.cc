@@ -6,7 +6,6 @@
 
 #include "backup/bootstrap/local_data.h"
 #include "base/text_table.h"
-#include "db/kept/replaced_state.h"
 #include "db/state/paths.h"
 #include "env/beneath.h"
 #include "env/data_layout.h"
@@ -50,18 +49,16 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
     TRY(context.node.ask(import_request(request.name)));
     return {};
   };
-  ReplacedState present(target.files, target.data_dir, request.name);
-  if (request.keeps_present || !request.after.empty() || request.permissions) {
-    options.before_change = [&]() -> Status {
-      TRY(check_position(target.files, request, context.node));
-      // The caller sets them again afterwards, and reports a failure.
-      if (const std::optional<Permissions>& wanted = request.permissions; wanted && context.shares_process()) {
-        const std::string path = database_path(target.data_dir, request.name);
-        static_cast<void>(target.files.set_owner(path, wanted->uid, wanted->gid, wanted->mode).ok());
-      }
-      return request.keeps_present ? present.keep(*system_clock(), *system_random()) : Status();
-    };
-  }
+  options.stay = request.stay;
+  options.before_change = [&]() -> Status {
+    TRY(check_position(target.files, request, context.node));
+    // The caller sets them again afterwards, and reports a failure.
+    if (const std::optional<Permissions>& wanted = request.permissions; wanted && context.shares_process()) {
+      const std::string path = database_path(target.data_dir, request.name);
+      static_cast<void>(target.files.set_owner(path, wanted->uid, wanted->gid, wanted->mode).ok());
+    }
+    return {};
+  };
   options.progress = [&](uint64_t copied_bytes) {
     if (!progress) progress.emplace(context, "importing " + request.name);
     progress->update(copied_bytes, source.size_bytes());
@@ -106,17 +103,12 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   FileSystem& place = context.shares_process() ? files : *guarded;
   if (!file) file = TRY(open_source(context.node.data_dir() + "/import"));
   if (!is_proved) TRY(file->check());
-  // A damaged definition or index can look like the work of a newer SQLite, so such an import must be reversible.
-  ImportRequest checked = request;
-  checked.keeps_present = request.keeps_present || (!is_proved && file->database().may_be_damaged());
   const auto remove = [&]() -> Status {
     if (!request.after.empty()) return Error(ErrorCode::kDiverged, "it has no position");
-    if (checked.keeps_present)
-      TRY(ReplacedState(place, context.node.data_dir(), request.name).keep(*system_clock(), *system_random()));
     TRY(delete_database(files, request.name, context));
     return {};
   };
-  return import_file(*file, checked, {place, context.node.data_dir(), reach, remove}, context);
+  return import_file(*file, request, {place, context.node.data_dir(), reach, remove}, context);
 }
 
 Status write_as_application(FileSystem& files, const std::string& name, OperationContext& context,

@@ -24,7 +24,7 @@ struct ImportRequest {
   std::string file;  // "-": standard input
   std::string name;
   std::chrono::milliseconds wait = kImportWaitDefault;
-  bool keeps_present = false;  // as replaced_state.h describes
+  std::optional<ReplacedState::Stay> stay = ReplacedState::Stay::kForADay;  // as in ImportOptions
   // Of the node's own state that the file is to be. If the file has it, its pages are copied without SQLite's check.
   std::optional<Checksum> checksum{};
   // TXID/CHECKSUM or kNoDatabase: the import fails with kDiverged unless the database is at that position. Empty: any.
@@ -32,6 +32,11 @@ struct ImportRequest {
   // A process that cannot limit_new_files() gives them to the database before it writes the content.
   std::optional<Permissions> permissions{};
 };
+
+// For `-keep`, and what stands for it in the other interfaces.
+inline ReplacedState::Stay stay_of_replaced(bool is_for_good) {
+  return is_for_good ? ReplacedState::Stay::kUntilRemoved : ReplacedState::Stay::kForADay;
+}
 
 // The line that says what has been done.
 Result<std::string> import_database(FileSystem& files, const ImportRequest& request, OperationContext& context);

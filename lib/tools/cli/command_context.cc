@@ -4,6 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
+
 #include "base/file_choice.h"
 #include "env/beneath.h"
 #include "files/dormant_databases.h"
@@ -48,26 +50,33 @@ Result<std::unique_ptr<ImportDestination>> CommandContext::reach(FileSystem& fil
   return command_destination(files, node, name, answer);
 }
 
-// The program's SQLite has a progress handler, by which the check can also be counted.
+// The program's SQLite has a progress handler, by which the check is counted. It serves no application, so its whole
+// heap can be limited.
 Result<std::string> CommandContext::check_source(SourceDatabase& source) {
-  constexpr int kCheckSteps = 20000;  // of SQLite's virtual machine, between two looks
+  constexpr int kCheckSteps = 20000;  // of SQLite's virtual machine, between two counts
   sqlite3* const db = source.connection().handle();
   WorkStep step(*this, "checking " + source.shown_name());
-  Status interrupted;
-  std::function<int()> look = [&] {
-    interrupted = check_interrupted();
-    // Pages that SQLite had to read; it may come to some of them twice.
+  // Pages that SQLite had to read; it may come to some of them twice.
+  std::atomic<int> read_pages = 0;
+  std::function<void()> count = [&] {
     int misses = 0;
     int high = 0;
     sqlite3_db_status(db, SQLITE_DBSTATUS_CACHE_MISS, &misses, &high, 0);
-    step.update(static_cast<uint64_t>(misses) * source.page_size(), source.size_bytes());
-    return interrupted.ok() ? 0 : 1;
+    read_pages = misses;
   };
-  sqlite3_progress_handler(
-      db, kCheckSteps, [](void* given) { return (*static_cast<std::function<int()>*>(given))(); }, &look);
-  Result<std::string> checked = source.check(/*excuses_keys=*/true);
+  const auto call = [](void* given) {
+    (*static_cast<std::function<void()>*>(given))();
+    return 0;
+  };
+  const auto go_on = [&] {
+    step.update(static_cast<uint64_t>(read_pages) * source.page_size(), source.size_bytes());
+    return check_interrupted();
+  };
+  sqlite3_progress_handler(db, kCheckSteps, call, &count);
+  sqlite3_hard_heap_limit64(sqlite3_memory_used() + source.check_heap_bytes_max());
+  Result<std::string> checked = source.check_while(go_on, /*excuses_keys=*/true);
+  sqlite3_hard_heap_limit64(0);  // and with it the soft limit, which the hard one has set
   sqlite3_progress_handler(db, 0, nullptr, nullptr);
-  TRY(interrupted);
   return checked;
 }
 
@@ -94,7 +103,10 @@ Result<OperationContext::OpenDormant> CommandContext::open_dormant(const std::sh
 Result<uint64_t> CommandContext::unpack_files(const std::string& directory, const std::set<std::string>& databases,
                                               bool replaces) {
   const std::unique_ptr<Archive> archive = TRY(Archive::open_for_reading(directory + "/" + kArchiveName));
-  return TRY(unpack_all(*archive, directory, databases, {replaces, [this] { return check_interrupted(); }})).files;
+  const Unpacked unpacked =
+      TRY(unpack_all(*archive, directory, databases, {replaces, [this] { return check_interrupted(); }}));
+  for (const std::string& warning : unpacked.warnings) warn(warning);
+  return unpacked.files;
 }
 
 Result<std::vector<std::string>> CommandContext::keep_cursors(const PresentFiles& present,

@@ -41,6 +41,7 @@ OptionsContext process_context(const ConfigSource& source) {
   context.working_directory = absolute_path(".");
   const std::map<std::string, std::string>& withdrawn = source.withdrawn_variables;
   context.secret = withdrawn.contains(kSecretVariable) ? withdrawn.at(kSecretVariable) : secret_in_environment();
+  if (const char* insecure = std::getenv(kInsecureVariable)) context.insecure = insecure;
   if (const char* region = std::getenv(kRegionVariable)) context.region = region;
   if (source.expand_variables) {
     context.variable = [withdrawn](const std::string& name) -> std::optional<std::string> {

@@ -168,12 +168,7 @@ Status DaemonNode::make_keeper() {
       (has_archive_apart(options_.data_dir) && TRY(files_->exists(serve.dir + "/" + kMarkerName)));
   if (serve.choice.finds_by_use && (displaced_from_ || !has_had_archive))
     serve.choice.found = guess_databases(serve.dir, serve.choice);
-  // Nothing tells such a copy from an application's first transaction.
-  if (serve.choice.finds_by_use) {
-    env_.log
-        .info("a copy that VACUUM INTO or .backup makes among the files becomes a database, which changes its bytes")
-        .kv("to_avoid", "name the folder of such copies in serve.exclude");
-  }
+  if (!serve.dir.empty()) databases_.hides = TRY(find_hidden_names(*files_, options_));
   keeper_ = std::make_unique<FilesService>(options_, displaced_from_.has_value());
   env_.keeper = keeper_.get();
   return {};

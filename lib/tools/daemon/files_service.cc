@@ -8,7 +8,9 @@
 
 #include "backup/bootstrap/local_data.h"
 #include "base/unit_text.h"
+#include "db/state/control.h"
 #include "env/data_layout.h"
+#include "env/meta_directories.h"
 #include "files/survey.h"
 #include "node/failover/role_requests.h"
 #include "node/status/node_role.h"
@@ -32,10 +34,38 @@ int64_t behind_ms(const KeeperReport& report) {
   return report.behind_since_ms == 0 ? 0 : steady_ms() - static_cast<int64_t>(report.behind_since_ms);
 }
 
+// For a keeper that works on the archive's file before the node has opened it.
+Result<KeeperReport> ask_before_start(KeeperProcess& keeper, const KeeperRequest& request,
+                                      const std::function<bool()>& is_cancelled) {
+  keeper.send(request);
+  KeeperReport report;
+  while (report.stored_ticket < request.ticket) {
+    if (is_cancelled()) return Error(ErrorCode::kCancelled, "the start is cancelled");
+    report = TRY(keeper.receive(kKeeperLookMs)).value_or(report);
+    const bool has_failed = report.stored_ticket >= request.ticket || behind_ms(report) > kDelayToldAfterMs;
+    if (has_failed && !report.store_error.empty()) return Error(ErrorCode::kIo, "files.dir: " + report.store_error);
+  }
+  return report;
+}
+
 }  // namespace
 
 DatabasePlace database_place_of(const Options& options) {
   return {options.data_dir, options.program.serve.dir, options.program.serve.choice};
+}
+
+Result<std::function<bool(const std::string&)>> find_hidden_names(FileSystem& files, const Options& options) {
+  const auto is_second = std::bind_front(is_second_name, options.program.files, database_place_of(options));
+  std::set<std::string> shown;
+  for (const std::string& entry : TRY(meta_entries(files, options.data_dir))) {
+    const std::optional<std::string> name = unescape_database_name(entry);
+    if (!name || !is_second(*name)) continue;
+    const Result<std::unique_ptr<Control>> control =
+        Control::open_closed(files, DatabasePaths(options.data_dir, *name).control());
+    if (control.ok() && control.value()->state().current.size_pages != 0) shown.insert(parent_path_of(*name));
+  }
+  return std::function<bool(const std::string&)>(
+      [=](const std::string& name) { return !shown.contains(parent_path_of(name)) && is_second(name); });
 }
 
 FilesService::FilesService(const Options& options, bool takes_directories)
@@ -49,6 +79,28 @@ FilesService::FilesService(const Options& options, bool takes_directories)
 }
 
 FilesService::~FilesService() { FilesService::stop(); }
+
+Status FilesService::store_offline_changes(const Options& options, const Log& log,
+                                           const std::function<bool()>& is_cancelled) {
+  KeeperSettings settings = settings_;
+  settings.databases = database_place_of(options);
+  settings.archive_path = database_path(options.data_dir, kArchiveName);
+  settings.has_application = false;
+  const std::shared_ptr<KeeperProcess> keeper = TRY(KeeperProcess::start(settings));
+  KeeperRequest request{.ticket = 1, .archive = KeeperRequest::ArchiveState::kReady};
+  // As a primary's, the keeper would also tidy the archive up, which is no change of the owner's.
+  if (!TRY(ask_before_start(*keeper, request, is_cancelled)).holds_changes) {
+    keeper->kill();
+    return {};
+  }
+  request.ticket = 2;
+  request.syncs = 1;
+  request.role = KeeperRequest::Role::kLead;
+  const KeeperReport report = TRY(ask_before_start(*keeper, request, is_cancelled));
+  keeper->stop();
+  if (!report.warning.empty()) log.warning("the copy of the files needs attention").kv("why", report.warning);
+  return {};
+}
 
 Status FilesService::bring_files(Node& node, const std::function<bool()>& is_cancelled) {
   const Options& options = node.options();
@@ -68,14 +120,10 @@ Status FilesService::bring_files(Node& node, const std::function<bool()>& is_can
   TRY(env.files.make_directories(databases_dir(options.data_dir)));
   settings.archive_path = database_path(options.data_dir, kArchiveName);
   const std::shared_ptr<KeeperProcess> keeper = TRY(KeeperProcess::start(settings));
-  keeper->send(
-      {.ticket = 1, .syncs = 1, .role = KeeperRequest::Role::kLead, .archive = KeeperRequest::ArchiveState::kAbsent});
-  for (KeeperReport report; report.stored_ticket == 0;) {
-    if (is_cancelled()) return Error(ErrorCode::kCancelled, "the start is cancelled");
-    report = TRY(keeper->receive(kKeeperLookMs)).value_or(report);
-    const bool has_failed = report.stored_ticket != 0 || behind_ms(report) > kDelayToldAfterMs;
-    if (has_failed && !report.store_error.empty()) return Error(ErrorCode::kIo, "files.dir: " + report.store_error);
-  }
+  TRY(ask_before_start(
+      *keeper,
+      {.ticket = 1, .syncs = 1, .role = KeeperRequest::Role::kLead, .archive = KeeperRequest::ArchiveState::kAbsent},
+      is_cancelled));
   keeper->stop();
   return {};
 }

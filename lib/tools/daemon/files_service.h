@@ -2,7 +2,7 @@
 //
 // A keeper that ends or hangs is started again. Waits hold until the new one has compared the directories.
 //
-// Thread rule: bring_files() and start() by the main thread; the rest as FilesControl says.
+// Thread rule: store_offline_changes(), bring_files() and start() by the main thread; the rest as FilesControl says.
 #pragma once
 
 #include <deque>
@@ -20,6 +20,9 @@ namespace litefs {
 
 // Where the node of these options has its databases, as the keeper needs to know it.
 DatabasePlace database_place_of(const Options& options);
+// For SharedDirectory::hides: the second names that links give (files/file_tree.h). A folder in which the starting node
+// has a database is not hidden, because the node would wait for that database's file for ever.
+Result<std::function<bool(const std::string&)>> find_hidden_names(FileSystem& files, const Options& options);
 
 class FilesService final : public FilesControl, private NodeWatcher {
  public:
@@ -36,6 +39,8 @@ class FilesService final : public FilesControl, private NodeWatcher {
   // kInvalid: the owner has to choose between a file and the backup's version, before the application may start.
   Status check_no_conflict();
 
+  Status store_offline_changes(const Options& options, const Log& log,
+                               const std::function<bool()>& is_cancelled) override;
   Status wait_stored(const Wait& wait) override;
   bool is_stored() override;
   uint64_t refusals() override;

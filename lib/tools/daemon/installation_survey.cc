@@ -120,7 +120,8 @@ Installation InstallationSurvey::take() {
   if (!fs::is_directory(sockets, unknown)) note_obstacle("it lacks " + sockets + ", the directory of proxy.target");
   // Its content may differ between machines.
   if (!options_.application.compared && is_regular(here_ / ".env")) add_part("settings", here_ / ".env", 0);
-  if (!options_.application.compared && has_script_ && !is_among(here, " / /root ") && !is_replicated(here))
+  if (!options_.application.compared && has_script_ && !is_among(here, " / /root ") &&
+      !is_in_node_directories(options_, here))
     add_part("sources", "the source files in " + here, digest_of_directory(here, true));
   for (const std::string& named : options_.application.compared.value_or(std::vector<std::string>())) {
     const std::string path = here_ / named;
@@ -143,7 +144,8 @@ void InstallationSurvey::look_at_command(const std::string& role, const std::vec
     if (!options_.application.compared && !program.empty() && is_regular(environment / "pyvenv.cfg"))
       add_part(role + ", packages", "the packages in " + environment.string(), digest_of_packages(environment));
     const std::string path = program.empty() ? absolute_path(here_ / word.substr(word.find('=') + 1)) : program;
-    const bool is_compared = !options_.application.compared && !is_launcher(path) && !is_replicated(path);
+    const bool is_compared =
+        !options_.application.compared && !is_launcher(path) && !is_in_node_directories(options_, path);
     if (is_compared && is_regular(path) && !is_made_at_run_time(path))
       add_part(role + ", word " + std::to_string(i), path, digest_of_file(path));
     const bool is_prefix = is_program && (is_launcher(word) || word.contains('='));
@@ -194,12 +196,6 @@ void InstallationSurvey::note_obstacle(const std::string& text) {
   if (found_.obstacle.empty()) found_.obstacle = text;
 }
 
-bool InstallationSurvey::is_replicated(const std::string& path) const {
-  const auto has_it = [&](const std::string& directory) { return !directory.empty() && is_inside(path, directory); };
-  return has_it(options_.data_dir) || has_it(options_.fuse_dir) ||
-         std::ranges::any_of(options_.program.files.directories, has_it, &FilesOptions::Directory::path);
-}
-
 uint64_t InstallationSurvey::digest_of_file(const std::string& path) {
   struct stat file = {};
   if (stat(path.c_str(), &file) != 0) return 0;
@@ -211,7 +207,8 @@ uint64_t InstallationSurvey::digest_of_file(const std::string& path) {
   std::error_code unknown;
   const std::string real = fs::weakly_canonical(path, unknown), &databases = options_.program.serve.dir;
   const bool is_code = is_source_file(real) || (fs::path(real).extension().empty() && access(real.c_str(), X_OK) == 0);
-  if (is_replicated(real) || (!databases.empty() && is_inside(real, databases) && !is_code)) return 0;
+  if (is_in_node_directories(options_, real) || (!databases.empty() && is_inside(real, databases) && !is_code))
+    return 0;
   std::ifstream in(path, std::ios::binary);
   std::string piece(size_t{64} << 10, '\0');
   for (now.value = in ? 1 : 0; !is_cancelled_ && in.read(piece.data(), std::ssize(piece)).gcount() > 0;)
@@ -231,11 +228,13 @@ uint64_t InstallationSurvey::digest_of_directory(const fs::path& top, bool has_o
     if (++entries > kEntriesMax || is_cancelled_) return 0;
     const fs::path& path = at->path();
     const bool is_directory = at->is_directory(unknown);
+    // Most entries end here, before the costlier questions.
+    if (!is_directory && (has_only_sources ? !is_source_file(path) : is_named_as_log(path))) continue;
     if (path.filename().string().starts_with('.') || path.filename() == "__pycache__" ||
-        is_replicated(absolute_path(path)) || (is_directory && has_only_sources && has_no_sources(path))) {
+        is_in_node_directories(options_, absolute_path(path)) ||
+        (is_directory && has_only_sources && has_no_sources(path))) {
       at.disable_recursion_pending();
-    } else if (!is_directory && (has_only_sources ? is_source_file(path) : !is_named_as_log(path)) &&
-               is_regular(path)) {
+    } else if (!is_directory && is_regular(path)) {
       const std::string name = path.lexically_relative(top);
       sum += XXH64(name.data(), name.size(), digest_of_file(absolute_path(path)));
     }

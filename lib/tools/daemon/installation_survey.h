@@ -44,7 +44,6 @@ class InstallationSurvey {
   void look_at_libraries(const std::string& path);
   void add_part(const std::string& role, const std::string& name, uint64_t digest);
   void note_obstacle(const std::string& text);
-  bool is_replicated(const std::string& path) const;
   uint64_t digest_of_file(const std::string& path);
   uint64_t digest_of_directory(const std::filesystem::path& top, bool has_only_sources);
 

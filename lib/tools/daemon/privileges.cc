@@ -14,6 +14,7 @@
 
 #include "env/capabilities.h"
 #include "env/file.h"
+#include "node/core/traces.h"
 #include "tools/daemon/node_user.h"
 
 namespace litefs {
@@ -110,6 +111,9 @@ Status leave_root(const ProcessUser& user, const Options& options, const Log& lo
   prctl(PR_GET_PDEATHSIG, &at_parents_end, 0, 0, 0);
   TRY(user.check_directories(options));
   TRY(user.take_directory(options.data_dir));
+  // Without it the node looks for another directory.
+  if (const std::string state = make_beginning_directory(*posix_file_system(), options); !state.empty())
+    static_cast<void>(user.take_directory(state).ok());
   if (const std::string& trace = options.program.trace_path; !trace.empty()) {
     // Without it the node runs all the same.
     static_cast<void>(user.take_directory(directory_of(trace)).ok());

@@ -7,6 +7,7 @@
 #include "config/backup_keys.h"
 #include "env/file.h"
 #include "litefs/litefs.h"
+#include "node/cluster/candidate_by_url.h"
 #include "tls/secret.h"
 #include "tools/daemon/cli_log.h"
 #include "tools/daemon/hidden_secrets.h"
@@ -99,6 +100,7 @@ class RunningConfig::Sink final : public LogSink {
 Result<std::unique_ptr<RunningConfig>> RunningConfig::load(ConfigSource source, const MountFlags& flags) {
   ConfigReport report = TRY(examine_config(source));
   TRY(report.status());
+  TRY(find_candidate_by_url(*posix_file_system(), report.options));
   apply_flags(flags, report.options);
   for (Options& node : report.of_stores) {
     apply_flags(flags, node);

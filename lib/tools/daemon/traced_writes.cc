@@ -89,7 +89,8 @@ Descriptor open_served(const Descriptor& found, const char* suffix) {
   ServedFile place;
   const bool is_served =
       fstat(found.get(), &file) == 0 && S_ISREG(file.st_mode) && find_node(found.get(), suffix, place) == Served::kYes;
-  return Descriptor(is_served ? open(own_link(found).c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK) : -1);
+  // The open can wait for the checkpoint after a close, which ends within seconds.
+  return Descriptor(is_served ? open(own_link(found).c_str(), O_RDWR | O_CLOEXEC) : -1);
 }
 
 // A connection with mode=ro opens the wal-index for writing too, but not the database.

@@ -48,6 +48,8 @@ const std::map<long, PathCall> kPathCalls = {
 
 constexpr unsigned kDiskMajor = 259;
 constexpr Nanos kHungDiskRetry = 100 * kMilli;
+constexpr Nanos kLeasedFileRetry = kMilli;
+constexpr Nanos kLeaseBreakTime = 45 * kSecond;  // the default of fs.lease-break-time
 
 std::string parent_of(std::string path) {
   while (path.ends_with('/')) path.pop_back();
@@ -164,6 +166,12 @@ bool Files::perform(Thread& thread, const FileCall& call) {
     thread.stalled_until = world_.now + kHungDiskRetry;
     return false;
   }
+  if (call.kind == Kind::kOpen && (thread.number(2) & O_PATH) == 0 && has_lease(call.paths[0])) {
+    const bool waits = (thread.number(2) & O_NONBLOCK) == 0;
+    if (waits) thread.stalled_until = world_.now + kLeasedFileRetry;
+    if (!waits) thread.answer(-EAGAIN);
+    return !waits;
+  }
   switch (call.kind) {
     case Kind::kRead: break;
     case Kind::kStat: tell_status(thread); break;
@@ -183,6 +191,29 @@ bool Files::perform(Thread& thread, const FileCall& call) {
       if (call.kind == Kind::kSync) call.disk->sync(inode, call.paths[0]);
   }
   return true;
+}
+
+// Zeros: there is no such file.
+Files::FileId Files::id_of(const std::string& path) {
+  struct stat file {};
+  return stat(path.c_str(), &file) == 0 ? FileId{file.st_dev, file.st_ino} : FileId();
+}
+
+void Files::set_lease(Thread& thread) {
+  const std::string descriptor = thread.resolve(thread.number(0), "");
+  if (thread.number(2) == F_UNLCK && leases_.erase(id_of(descriptor)) != 0) return thread.answer(0);
+  if (thread.number(2) != F_WRLCK || thread.execute() != 0) return;
+  must(fcntl(thread.borrow(thread.number(0)).get(), F_SETLEASE, F_UNLCK), "F_SETLEASE");
+  leases_[id_of(descriptor)] = {descriptor, world_.now + kLeaseBreakTime};
+}
+
+// A lease also ends when its holder closes the file, or dies.
+bool Files::has_lease(const std::string& path) {
+  const auto found = leases_.empty() ? leases_.end() : leases_.find(id_of(path));
+  if (found == leases_.end()) return false;
+  if (id_of(found->second.descriptor) == found->first && world_.now < found->second.until) return true;
+  leases_.erase(found);
+  return false;
 }
 
 void Files::open(Thread& thread, const FileCall& call) {

@@ -33,8 +33,19 @@ class Files {
 
   // False: the thread waits.
   bool perform(Thread& thread, const FileCall& call);
+  // For fcntl(F_SETLEASE). The kernel decides whether a write lease is granted, but does not keep it: a real lease
+  // would block the simulator's own opens, and let threads sleep in the kernel.
+  void set_lease(Thread& thread);
 
  private:
+  struct FileLease {
+    std::string descriptor;  // the holder's, below /proc
+    Nanos until;
+  };
+  using FileId = std::pair<dev_t, ino_t>;
+
+  static FileId id_of(const std::string& path);
+  bool has_lease(const std::string& path);
   Disk* disk_of(dev_t device);
   std::optional<FileCall> on_paths(FileCall::Kind kind, std::vector<std::string> paths);
   void open(Thread& thread, const FileCall& call);
@@ -47,6 +58,7 @@ class Files {
   Nanos sync_takes_;
   std::vector<std::unique_ptr<Disk>> disks_;
   std::map<dev_t, Disk*> mounted_;
+  std::map<FileId, FileLease> leases_;
 };
 
 }  // namespace litefs::sim

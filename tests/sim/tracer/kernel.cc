@@ -1,5 +1,6 @@
 #include "kernel.h"
 
+#include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -75,6 +76,7 @@ Outcome Kernel::perform(Thread& thread) {
     case SYS_fcntl:
     case SYS_flock:
       if (const std::optional<Outcome> struck = strike(thread, nullptr)) return *struck;
+      if (thread.call() == SYS_fcntl && thread.number(1) == F_SETLEASE) files_.set_lease(thread);
       return unless_waiting(waits_.lock(thread));
     case SYS_pread64:
     case SYS_preadv:

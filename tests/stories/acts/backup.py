@@ -62,6 +62,9 @@ def restart_without_store(site, which):
     primary = site.until("there is a primary", site.primary)
     site.until("all nodes vote", lambda: all(
         (node.data / "roster").read_text().count("\nvoter ") == len(site.nodes) for node in site.nodes))
+    # Nodes learn of a new primary from the store, and must have noted it before they die (docs/known-issues.md).
+    site.until("all nodes have noted the primary", lambda: all(
+        f"\nepoch {primary.status().get('epoch')} " in (node.data / "roster").read_text() for node in site.nodes))
     site.store.reach(False)
     site.until("the primary outlasts its lease", lambda: "goes on without its lease" in str(primary.status()))
     site.write()

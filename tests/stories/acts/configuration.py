@@ -84,7 +84,7 @@ def turn_on_tls(site):
 @act()
 def revoke_token(site, node):
     """The node is down meanwhile, and must refuse the token later."""
-    if "security" not in node.config:
+    if not {"secret", "secret-file"} & node.config.get("security", {}).keys():
         turn_on_tls(site)
     site.settle()
     token = node.litefs("token", "new", "-role", "read").stdout.strip()

@@ -83,7 +83,9 @@ def undo_mistake(site, node, how):
             return False
         visits = iter(range(VISITS_MAX))
         with repeated(lambda: next(visits, None) is not None and primary.query(VISIT), 0.02):
-            if not primary.does("undo", "app.db", mistake, "-apply"):
+            # The later write is to a row that the update has changed.
+            flags, code = (["-skip-conflicts"], 3) if how == "update" else ([], 0)
+            if not primary.does("undo", "app.db", mistake, "-apply", *flags, code=code):
                 return False
         rows = primary.query(query)
         if rows not in (None, UNDONE) and primary.is_primary() and primary.status().get("epoch") == epoch:

@@ -26,8 +26,6 @@ namespace litefs::test {
 
 namespace {
 
-constexpr useconds_t kPollPauseUs = 10000;
-
 std::string environment_or(const std::string& value, const char* name) {
   if (!value.empty()) return value;
   const char* found = getenv(name);
@@ -300,7 +298,7 @@ void Cluster::wait_until_up(size_t index, Millis timeout) {
         reason = error.what();
       }
     }
-    usleep(kPollPauseUs);
+    deadline.pause();
   }
   throw std::runtime_error("node " + std::to_string(index) + " does not come up: " + reason);
 }
@@ -381,7 +379,7 @@ void Cluster::wait_for_equal_status(Millis timeout) {
     } catch (const std::runtime_error& error) {
       seen += std::string("\n  ") + error.what();
     }
-    usleep(kPollPauseUs);
+    deadline.pause();
   }
   throw std::runtime_error("the nodes do not become equal:" + seen);
 }
@@ -393,7 +391,7 @@ void Cluster::wait_for_state(size_t index, const std::string& database, const st
     last = status(index);
     const DatabaseStatus* found = last.find(database);
     if (found && found->state == state) return;
-    usleep(kPollPauseUs);
+    deadline.pause();
   }
   throw std::runtime_error(database + " does not become " + state + ": " + describe(last));
 }

@@ -8,12 +8,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <stdexcept>
+#include <thread>
 
 namespace litefs::test {
 
@@ -77,6 +79,11 @@ std::vector<char*> pointers(const std::vector<std::string>& texts) {
 int Deadline::remaining_ms() const {
   auto left = std::chrono::duration_cast<Millis>(at_ - std::chrono::steady_clock::now()).count();
   return left < 0 ? 0 : static_cast<int>(left);
+}
+
+void Deadline::pause() const {
+  const auto waited = std::chrono::duration_cast<Millis>(std::chrono::steady_clock::now() - began_);
+  std::this_thread::sleep_for(std::clamp(waited / 8, Millis(10), Millis(200)));
 }
 
 std::string ExitStatus::text() const {
@@ -239,7 +246,7 @@ Outcome try_command(const std::vector<std::string>& argv, const std::string& out
 }
 
 void until(const std::string& what, const std::function<bool()>& holds) {
-  for (Deadline deadline(wait_max()); !holds(); usleep(10'000)) {
+  for (Deadline deadline(wait_max()); !holds(); deadline.pause()) {
     if (deadline.passed()) throw std::runtime_error("waited in vain for " + what);
   }
 }

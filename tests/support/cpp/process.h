@@ -28,8 +28,11 @@ class Deadline {
   bool passed() const { return std::chrono::steady_clock::now() >= at_; }
   // For poll(2): never negative.
   int remaining_ms() const;
+  // Sleeps between two polls. The pause grows with the wait, which leaves the processor to other suites.
+  void pause() const;
 
  private:
+  std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point at_;
 };
 

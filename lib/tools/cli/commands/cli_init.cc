@@ -280,26 +280,37 @@ Result<std::string> look_at_application(InitPlan& plan) {
 }
 
 Result<UnitUser> choose_unit_user(CliCall& call, const InitPlan& plan) {
+  const bool has_user = plan.has_unit() || plan.has_user_key();
   if (call.has("user")) {
-    if (!plan.has_unit()) return call.wrong("-user is for the unit of an application on several machines");
+    if (!has_user) return call.wrong("-user is for an application on several machines");
     const Result<UnitUser> named = parse_unit_user(call.value("user"));
     return named.ok() ? named : call.wrong_value("-user: " + named.error().message());
   }
   std::vector<std::string> paths = plan.databases;
   if (!plan.directories.empty()) paths.push_back(plan.directories.front());
-  return plan.has_unit() && !plan.joins ? find_unit_user(paths) : UnitUser();
+  return has_user && !plan.joins ? find_unit_user(paths, plan.stem()) : UnitUser();
 }
 
 std::string init_config_flag(const InitPlan& plan) {
   return plan.name.empty() ? "" : " -config /etc/" + plan.config_name();
 }
 
+std::string init_user_steps(const InitPlan& plan) {
+  if (!plan.user.is_new) return "";
+  const std::string& user = plan.user.name;
+  std::string text = "\nThe application runs as the user " + user +
+                     ", and not as root; -user names another user. On each machine:\n  id " + user +
+                     " || useradd --system --user-group " + user + "\n";
+  for (const std::string& directory : plan.directories) {
+    const std::string word = shell_word(directory);
+    text.append("  mkdir -p ").append(word).append(" && chown -R ").append(user).append(": ").append(word) += "\n";
+  }
+  return text;
+}
+
 std::string init_service_steps(const InitPlan& plan) {
   if (plan.has_unit()) {
-    const std::string& user = plan.user.name;
-    const std::string warning =
-        user == "root" ? "\nThe unit runs the application as root; -user names another user.\n" : "";
-    return warning + "\nStop the application's own service. Each machine needs its program, and the user " + user +
+    return "\nStop the application's own service. Each machine needs its program, and the user " + plan.user.name +
            ".\nThen start the node on each machine:\n  systemctl enable --now --no-block /etc/" + plan.unit_name() +
            "\n\nOr, without systemd, give that user these files and data.dir, and run as that user:\n  litefs serve" +
            init_config_flag(plan) + "\n";
@@ -355,7 +366,7 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
            << (plan.has_unit() ? "* root@" : ".* root@") << (is_ipv6 ? "'[" + node.name + "]'" : node.name)
            << ":/etc/\n";
     }
-    text << init_service_steps(plan);
+    text << init_user_steps(plan) << init_service_steps(plan);
   }
   text << "\nSee how it runs:\n  litefs status" << (plan.is_local() ? config_of(first) : init_config_flag(plan))
        << "\n\n"
@@ -370,8 +381,6 @@ std::string init_next_steps(const InitPlan& plan, const std::string& can_lose) {
   } else if (plan.serves && plan.layout != InitLayout::kOneNode) {
     text << "Start applications by 'litefs run -- COMMAND', so that their commits wait for replicas.\n";
   }
-  if (plan.layout != InitLayout::kOneNode)
-    text << "Once the cluster runs, remove first-data from each configuration.\n";
   text << can_lose
        << (plan.layout == InitLayout::kOneNode && plan.backup_url.empty() ? " -backup URL mends that.\n" : "\n")
        << "Keep " << plan.secret_name() << " private, and out of version control.\n";
@@ -423,7 +432,7 @@ Status write_read_replica(const InitPlan& plan) {
 
 // Only with -user, as a container needs none. A unit that is there may have been edited. Answers how to start it.
 Result<std::string> write_read_replicas_unit(const InitPlan& plan) {
-  if (plan.user.name.empty()) return std::string();
+  if (plan.user.name.empty() || !plan.has_unit()) return std::string();
   const std::string path = plan.top + "/" + plan.unit_name();
   NewFiles files;
   const Status written = files.write(

@@ -40,7 +40,7 @@ Result<int> page_command(CliCall& call) {
   std::string link = (has_tls ? "https://" : "http://") + TRY(page_address(node, status)).text() + "/";
   std::string expiry;
   if (has_tls) {
-    const Token token = TRY(token_from_node(call, {AccessRole::kRead, "page"}, life.count()));
+    const Token token = TRY(token_from_node(call, {AccessRole::kStatus, "page"}, life.count()));
     link += "#token=" + percent_encode(token.text);
     expiry = rfc3339_text(token.expires_ms);
   }
@@ -49,7 +49,7 @@ Result<int> page_command(CliCall& call) {
     return 0;
   }
   call.out() << link << std::endl;
-  if (has_tls) call.err() << "Until " << expiry << ", whoever has this link can read all data, but change nothing.\n";
+  if (has_tls) call.err() << "Until " << expiry << ", whoever has this link can see the status, but no data.\n";
   if (tls == "secret")
     call.err() << "A browser warns of the certificate until it trusts what 'litefs secret ca' prints.\n";
   return 0;

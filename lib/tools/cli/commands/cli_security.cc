@@ -91,7 +91,7 @@ Result<Token> make_token(CliCall& call, TokenRequest request, int64_t life_ms) {
 }
 
 Status print_new_token(CliCall& call) {
-  if (!call.has("role")) return call.wrong("token new needs -role metrics, read or admin");
+  if (!call.has("role")) return call.wrong("token new needs -role metrics, status, read or admin");
   const Result<AccessRole> role = parse_access_role(call.value("role"));
   if (!role.ok()) return call.wrong_value("-role: " + role.error().message());
   const Token token = TRY(make_token(call, {role.value(), call.value("name")}, TRY(token_life_ms(call))));

@@ -15,10 +15,10 @@ Result<int> import_command(CliCall& call) {
   std::vector<std::string> words = call.words();
   if (call.has("name")) words.push_back(call.value("name"));
   if (words.size() != 2) return call.wrong("import takes a file and a database's name");
-  ImportRequest request{.file = words[0], .name = words[1], .keeps_present = call.has("keep")};
+  ImportRequest request{.file = words[0], .name = words[1]};
+  request.stay = stay_of_replaced(call.has("keep") || call.has("after"));
   if (call.has("after")) {
     request.after = call.value("after");
-    request.keeps_present = true;
     if (request.after.empty()) return call.wrong("-after takes TXID/CHECKSUM, or none");
   }
   request.wait = TRY(call.duration("wait", request.wait));

@@ -39,7 +39,8 @@ JsonWriter config_findings_json(const ConfigReport& report) {
 }
 
 std::string configured_node_text(const Options& options, const MountSupport& mount) {
-  const char* role = !options.candidate ? "a replica" : options.lease.elects() ? "a candidate" : "the primary";
+  std::string role = !options.candidate ? "a replica" : options.lease.elects() ? "a candidate" : "the primary";
+  if (options.is_candidate_by_url) role += " if lease.advertise-url leads to it, and otherwise a replica,";
   return "'" + options.hostname + "' is " + role + " with the " +
          kLeaseTypeNames[static_cast<int>(options.lease.type)] + " lease" +
          (mount.exists() && !options.fuse_dir.empty() ? ", mounts " + options.fuse_dir : "") +

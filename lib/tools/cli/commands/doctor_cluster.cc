@@ -99,13 +99,6 @@ void examine_lost_states(Examination& exam) {
                "see with 'litefs kept list' whether you need them");
 }
 
-void examine_first_data(Examination& exam) {
-  if (!exam.options || exam.options->lease.first_data.empty() || !exam.status) return;
-  if ((*exam.status)["role"].text() != "primary" && !(*exam.status)["primary"]["connected"].is_true()) return;
-  exam.warning("lease", "cluster.first-data is still set, so nodes without their data could begin a second cluster",
-               "remove that key from each node's configuration; that needs no restart");
-}
-
 // Without a running node the voters are those that the configuration names.
 void examine_voters(Examination& exam) {
   size_t voters = 0;
@@ -353,7 +346,6 @@ Status examine_cluster(Examination& exam) {
   examine_files(exam);
   if (!exam.data_dir.empty()) examine_lost_states(exam);
   examine_voters(exam);
-  examine_first_data(exam);
   for (const std::string& url : urls_to_examine(exam)) examine_peer(exam, url);
   if (!exam.options || !exam.options->lease.elects()) return {};
   for (const std::string& url : exam.options->lease.coordinator.urls) examine_coordinator(exam, url);

@@ -73,7 +73,7 @@ void note_protection(Examination& exam, const std::string& tls, bool accepts_pla
   } else if (risk.empty()) {
     exam.ok(kSecurityCheck, "no TLS; http.addr is on loopback, or security.insecure is set");
   }
-  if (!risk.empty()) exam.warning(kSecurityCheck, risk, "until then let only trusted machines reach the port");
+  if (!risk.empty()) exam.warning(kSecurityCheck, risk, "let only trusted machines reach the port");
 }
 
 void examine_running_security(Examination& exam) {
@@ -98,7 +98,7 @@ void examine_security(Examination& exam) {
   if (exam.status) return examine_running_security(exam);
   if (!exam.options) return;
   const SecurityOptions& options = exam.options->security;
-  const std::string risk = security_risk(options, exposed_address(*exam.options));
+  const std::string risk = security_risk(options, exam.options->listen);
   if (is_on && !is_usable && risk.empty()) return;
   note_protection(exam,
                   !is_usable                   ? "off"

@@ -100,8 +100,7 @@ std::string survey_text(const Options& options, const DirectorySurvey& survey) {
   if (options.program.serve.choice.finds_by_use)
     ending +=
         "Databases are kept in WAL mode. If a static or pure Go program sets another journal_mode or exclusive\n"
-        "locking, it gets 'database is locked': list its file in serve.exclude before the first start.\n"
-        "List a folder for copies from VACUUM INTO or .backup there too, or they become databases.\n";
+        "locking, it gets 'database is locked': list its file in serve.exclude before the first start.\n";
   ending += "\n";
   if (survey.files == 0 && survey.databases.empty())
     return "Found nothing in " + printable(places) + " on this machine.\n" + ending;
@@ -152,7 +151,7 @@ Result<UnitUser> parse_unit_user(const std::string& text) {
   return known ? unit_user_of(known->pw_uid, known->pw_gid) : given;
 }
 
-Result<UnitUser> find_unit_user(const std::vector<std::string>& paths) {
+Result<UnitUser> find_unit_user(const std::vector<std::string>& paths, const std::string& new_name) {
   uid_t uid = getuid();
   std::string shared;
   for (const std::string& path : paths) {
@@ -162,7 +161,7 @@ Result<UnitUser> find_unit_user(const std::vector<std::string>& paths) {
     if (file.st_gid != 0 && (file.st_mode & S_IWGRP) != 0) shared = path;
     uid = 0;
   }
-  if (shared.empty()) return unit_user_of(uid, getgid());
+  if (shared.empty()) return uid != 0 ? unit_user_of(uid, getgid()) : UnitUser{new_name, new_name, true};
   return Error(ErrorCode::kInvalid,
                "root owns " + printable(shared) + ", but a group may write it: name the application's user with -user");
 }
@@ -181,7 +180,9 @@ std::string application_unit(const ApplicationUnit& unit) {
   for (const std::string& directory : directories) text << "RequiresMountsFor=" << unit_word(directory) << "\n";
   text << "\n[Service]\nType=notify\nUser=" << user.name << "\nGroup=" << user.group << "\n"
        << "# Copy the Environment lines of the application's former unit here.\nEnvironment=HOSTNAME=%H\n"
-       << "WorkingDirectory=-" << unit_value(working_directory) << "\nStateDirectory=" << stem << "\n"
+       << "WorkingDirectory=-" << unit_value(working_directory) << "\n"
+       << "# The second directory remembers that the cluster has begun. Keep it off the data's volume.\n"
+       << "StateDirectory=" << stem << " " << stem << ".state\n"
        << "ExecStartPre=+chown " << user.name << " " << config << " " << secret << "\n";
   if (working_directory != absolute_path(".")) text << "Environment=" << unit_word("PWD=" + working_directory) << "\n";
   const std::string run = std::string(kUnixScheme) + "/run/";

@@ -29,12 +29,13 @@ std::vector<std::string> with_absolute_program(std::vector<std::string> command)
 struct UnitUser {
   std::string name{};
   std::string group{};
+  bool is_new = false;  // init has chosen it in place of root, so the machines may lack it
 };
 // From USER or USER:GROUP. The user need not exist on this machine.
 Result<UnitUser> parse_unit_user(const std::string& text);
-// The first owner of these files and directories who is not root, with that user's own group. Root only if it has all
-// of them to itself; kInvalid if it shares one with a group. If none of them exists, the user of this process.
-Result<UnitUser> find_unit_user(const std::vector<std::string>& paths);
+// The first owner of these files and directories who is not root, with that user's own group. If none of them exists,
+// the user of this process. It is never root: `new_name` takes root's place. kInvalid: root shares one with a group.
+Result<UnitUser> find_unit_user(const std::vector<std::string>& paths, const std::string& new_name);
 
 struct ApplicationUnit {
   UnitUser user{};

@@ -91,7 +91,7 @@ std::string init_cluster_text(const InitPlan& plan, const InitNode& node) {
     text << (plan.first_data == kAnyFirstData
                  ? "# The cluster begins with the databases that its nodes bring.\n"
                  : "# The cluster begins with the databases of the node that first-data names.\n")
-         << "# Once it runs, remove first-data, so that nodes without volumes cannot begin a second, empty one.\n"
+         << "# That happens only once: machines that later start without their volumes wait.\n"
          << "cluster:\n  id: " << init_yaml_string(hex16(plan.cluster_id))
          << "\n  first-data: " << init_yaml_string(plan.first_data) << "\n\n";
     text << (plan.is_pair() ? "# Two nodes are no majority when one fails, so the bucket says which one leads.\n" : "")
@@ -115,6 +115,10 @@ std::string init_config_text(const InitPlan& plan, const InitNode& node) {
   if (!plan.serves || (plan.may_mount && plan.is_local())) {
     text << "# Only for 'litefs mount': applications then open their databases here.\n"
          << "fuse:\n  dir: " << init_yaml_string(plan.mount_dir(node)) << "\n\n";
+  }
+  if (plan.has_user_key() && !plan.user.name.empty() && plan.user.name != "root") {
+    text << "# Root mounts. The node and the application then run as this user.\n"
+         << "user: " << init_yaml_string(plan.user.name + ":" + plan.user.group) << "\n\n";
   }
   text << init_files_text(plan, node)
        << (plan.serves && !plan.has_app_dir ? "# Applications open their databases in the subdirectory db.\n" : "")

@@ -79,6 +79,8 @@ struct InitPlan {
   bool has_unit() const {
     return layout == InitLayout::kMachines && serves && (!command.empty() || !directories.empty());
   }
+  // The package's unit for a mount starts as root.
+  bool has_user_key() const { return layout == InitLayout::kMachines && !serves && !command.empty(); }
   std::string mount_dir(const InitNode& node) const {
     return is_local() ? node.directory + "/" + stem() + "-mount" : "/" + stem();
   }

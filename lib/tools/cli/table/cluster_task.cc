@@ -117,7 +117,7 @@ CliCommand token_entry() {
 holds on every node. A user who can read the secret needs no running node for a new one.)",
           .terms = {{"new", "print a new token; its id goes to standard error"},
                     {"revoke TOKEN", "end a token on all nodes; its id will do"},
-                    {"-role ROLE", "metrics; read, which includes exports; or admin"},
+                    {"-role ROLE", "metrics; status; read, which includes exports; or admin"},
                     {"-name NAME", "who holds it, for the log"},
                     {"-expires DURATION", "how long it holds, as 12h or 90d (for ever)"},
                     kConfigFlag,

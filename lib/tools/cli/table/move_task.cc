@@ -12,13 +12,14 @@ CliCommand import_entry() {
       .about = R"(Makes the SQLite database FILE the content of the database NAME, on the primary, as one
 transaction that replicas get like any other. NAME is made, or replaced as a whole; its journal mode stays, and a
 new one gets FILE's. FILE may be - for standard input. It is checked first (PRAGMA integrity_check) and never
-changed; a -wal or -journal beside it is taken into account.
+changed; a -wal or -journal beside it is taken into account. The state that it replaces is kept for a while:
+'litefs kept list' shows it, and 'litefs kept restore' brings it back.
 
 Applications may have NAME open. In WAL, readers keep their snapshot and then see the new content, and only a writer
 is waited for; in the other modes readers too. Where the page size differs and NAME is in WAL, nobody else may have
 it open.)",
       .terms = {{"-name NAME", "the database, as LiteFS takes it"},
-                {"-keep", "first keep the present state, for 'litefs kept restore'"},
+                {"-keep", "keep the replaced state until you remove it"},
                 {"-after POSITION", "as -keep, but only if NAME is still at TXID/CHECKSUM; none: if it does not exist"},
                 kWaitFlag,
                 kConfigFlag,

@@ -44,8 +44,9 @@ CliCommand page_entry() {
           .forms = {""},
           .about = R"(Prints a link that opens the running node's status page in a browser.
 
-If the node has TLS, the link contains a token of the role read. Until it expires, whoever has the link can read and
-export all databases, but change nothing. With -url, making that token needs the secret or an admin's token.)",
+If the node has TLS, the link contains a token of the role status. Until it expires, whoever has the link can see the
+status, but can neither read nor change a database. With -url, making that token needs the secret or an admin's
+token.)",
           .terms = {{"-expires DURATION", "how long the link works, at most 24h (15m)"},
                     kConfigFlag,
                     kDataFlag,
