@@ -1,11 +1,12 @@
 """Prints the suites of a build that a run takes, one on a line.
 
 Every ordinary suite always runs. Kernels, large applications, the packages' suites and repeated torture take turns.
-LITEFS_TEST_TURN names the turn, or is "all"; without it LITEFS_TEST_SEED draws one. LITEFS_TEST_DONE names meson's
-log of an earlier run, whose suites are not repeated.
+LITEFS_TEST_TURN names the turn, or is "all"; without it LITEFS_TEST_SEED draws one. The turn "none" also leaves out the
+suites that all other turns have. LITEFS_TEST_DONE names meson's log of an earlier run, whose suites are not repeated.
 """
 
 import argparse
+import fnmatch
 import json
 import os
 import random
@@ -22,6 +23,8 @@ TURNS = {
     "5": {"package-program-suites", "torture", "torture-planted", "serve-torture", "backup-chaos"},
     "6": {"power-cuts-mount", "power-cuts-serve"},
 }
+# They include all suites that run the last release, whose build takes minutes.
+IN_EVERY_TURN = ("compat-rolling-upgrade", "model", "sim", "sim-*", "stories", "stories-*")
 
 
 def planned(build):
@@ -47,11 +50,13 @@ def done_before():
 def chosen(suites, unwanted_marks):
     # A remainder of the seed would give a suite the same rounds in each of its turns.
     turn = os.environ.get("LITEFS_TEST_TURN") or random.Random(os.environ.get("LITEFS_TEST_SEED")).choice(list(TURNS))
-    if turn not in (*TURNS, "all"):
-        sys.exit(f"LITEFS_TEST_TURN is '{turn}', and must be {', '.join(TURNS)} or all")
+    if turn not in (*TURNS, "all", "none"):
+        sys.exit(f"LITEFS_TEST_TURN is '{turn}', and must be {', '.join(TURNS)}, all or none")
     print(f"== LITEFS_TEST_TURN={turn}", file=sys.stderr)
     names = [name for name, suite in suites.items() if not suite["marks"] & unwanted_marks]
     turns = turn_of_each(names)
+    if turn == "none":
+        names = [name for name in names if not any(fnmatch.fnmatchcase(name, each) for each in IN_EVERY_TURN)]
     done = done_before()
     return [name for name in names if turn in (turns.get(name, turn), "all") and name not in done]
 
