@@ -250,13 +250,18 @@ Status WalPin::copy_and_sync(const WalAnchor& end, Pgno size_pages, const WalPro
   return PLANTED("unsynced-checkpoint") ? Status() : database_->sync();
 }
 
+bool WalPin::is_index_current() {
+  const Result<bool> has_name = shm_->has_name();
+  return has_name.ok() && has_name.value();
+}
+
 Result<bool> WalPin::cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes) {
   MutexLock dms_lock(dms_mutex_);
   if (const Status alone = dms_->convert(LockKind::kExclusive); !alone.ok()) {
     return alone.error().code() == ErrorCode::kBusy ? Result<bool>(false) : alone.error();
   }
   Status cut = pause_->forbid_brake();
-  const bool is_expected = cut.ok() && index_->header() == expected;
+  const bool is_expected = cut.ok() && index_->header() == expected && is_index_current();
   if (is_expected) {
     // Without a valid header the next connection recovers the index itself, should this process die here.
     index_->reset();

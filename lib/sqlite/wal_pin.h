@@ -55,6 +55,9 @@ class WalPin final : private LockClient {
   Status backdate_file();
   // Whether -wal and -shm still have their names.
   Result<bool> has_files() { return TRY(wal_->has_name()) && TRY(shm_->has_name()); }
+  // False once -shm has been removed. Connections then make another index, and append commits to the WAL that the
+  // pin's index does not list. So nobody may shorten the WAL.
+  bool is_index_current();
   Result<bool> has_connections() { return shm_->is_locked(kDmsByte, 1); }
   Result<bool> has_writer() { return shm_->is_locked(kWalWriteLock, 1); }
   Result<bool> has_checkpointer() { return shm_->is_locked(kWalCheckpointLock, 1); }
@@ -84,8 +87,8 @@ class WalPin final : private LockClient {
   // `size_pages`: the database's size at that commit. Answers whether all of them are there now. Only after
   // refuse_checkpoints().
   Result<bool> backfill(const WalAnchor& end, Pgno size_pages);
-  // Cuts the WAL to this size and recovers the index, unless a connection is open or the index's header is not
-  // `expected`. Answers whether it has. Connections that open meanwhile wait.
+  // Cuts the WAL to this size and recovers the index, unless a connection is open, or the index is not current or
+  // its header is not `expected`. Answers whether it has. Connections that open meanwhile wait.
   Result<bool> cut_if_alone(const WalIndexHeader& expected, uint64_t wal_bytes);
 
   // Lets an application's checkpoint copy the frames up to `frame`, but not restart the WAL. `before` is called when no

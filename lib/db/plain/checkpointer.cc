@@ -365,7 +365,7 @@ Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
       return {};
     }
     const Result<std::optional<WalProgress>> now = pin.index();
-    const bool has_end = now.ok() && now.value() && now.value()->header.max_frame != 0;
+    const bool has_end = now.ok() && now.value() && now.value()->header.max_frame != 0 && pin.is_index_current();
     const bool fits = has_end && kWalHeaderBytes + wal_bytes(header, now.value()->header.max_frame) <= limit_bytes;
     const Status cut = fits ? pin.wal().truncate(limit_bytes) : Status();
     TRY(pin.pause().end());
