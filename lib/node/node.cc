@@ -279,6 +279,7 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
     forwarding_->heard_from_replica(replica, std::move(said));
   };
   primary.replica_left = [this](NodeId replica) { forwarding_->replica_left(replica); };
+  primary.before_replica_is_forgotten = [this] { run_ahead_->forget_acknowledged(); };
   const NodeThreads threads{*loop_, workers_};
   primary_role_ = std::make_unique<PrimaryRole>(*store_, *node_file_, *followers_, threads, env_.log, primary);
   const PrimarySessionOptions sessions{.times = {}, .counts_any_replica = counts_any_replica(options_.durability)};

@@ -99,6 +99,11 @@ void RunAheadLimit::drop_acknowledged(const std::string& name, Backlog& backlog)
   }
 }
 
+void RunAheadLimit::forget_acknowledged() {
+  MutexLock lock(mutex_);
+  for (auto& [name, backlog] : backlogs_) drop_acknowledged(name, backlog);
+}
+
 // Nothing: a commit is overdue. The commit that asks is noted at once, so the limit holds even if the capture stalls.
 std::optional<int64_t> RunAheadLimit::try_admit(Database& database) {
   const std::string& name = database.name();

@@ -42,6 +42,10 @@ class RunAheadLimit final : private NodeWatcher {
   // The same, but it blocks.
   Status admit(const std::shared_ptr<Database>& database, const CommitPoint& point);
 
+  // Call this before Followers forgets a replica's acknowledgements. Otherwise a commit that the replica has just
+  // acknowledged would become overdue. It does no disk I/O.
+  void forget_acknowledged();
+
  private:
   // Commits that were captured at about the same time.
   struct Batch {

@@ -132,6 +132,7 @@ void PrimaryRole::replica_compared(NodeId replica, const std::vector<PrimaryData
 }
 
 void PrimaryRole::replica_left(const NodeIdentity& replica, const Status&) {
+  options_.before_replica_is_forgotten();
   followers_.left(replica.node);
   owner_->followers_changed();
 }

@@ -22,6 +22,8 @@ struct PrimaryRoleOptions {
   std::string primary_url;  // told to replicas that come to a node that is not primary
   std::function<void(const NodeIdentity& replica, wire::Turn said)> turn{};
   std::function<void(NodeId replica)> replica_left{};
+  // A replica has disconnected, and Followers still counts its acknowledgements.
+  std::function<void()> before_replica_is_forgotten = [] {};
   std::string durability{};   // as NodeIdentity has it
   uint64_t lease_digest = 0;  // likewise
 };
