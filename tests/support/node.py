@@ -164,7 +164,7 @@ class Node:
 
     def adopt(self, config_file):
         """Takes the configuration that `litefs init` has written, and its directories."""
-        self.config, self.config_file = None, config_file
+        self.config, self.config_file, self.derives_durability = None, config_file, True
         self.mount_point, self.data = config_file.with_name("litefs-mount"), config_file.with_name("litefs-data")
         return self
 
