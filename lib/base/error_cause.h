@@ -14,7 +14,6 @@ enum class ErrorCause : uint8_t {
   kDamagedPage,     // a page does not match its checksum, so reading it again is of no use
   kBrokenDatabase,  // waiting does not help the database: an import has to delete it first
   kHandoffLater,    // the primary cannot hand off now, but soon
-  kUnknownRequest,  // the node is of an earlier release than the request
   kNeedsToken,      // the node asks for a token, and none was given
   kMissingKey,      // the configuration lacks a key
   kSqlError,        // SQLITE_ERROR: the statement or the schema is at fault

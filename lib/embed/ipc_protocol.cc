@@ -11,7 +11,6 @@ namespace {
 constexpr size_t kTextBytesMax = 1u << 16;
 constexpr uint8_t kErrorLast = static_cast<uint8_t>(kErrorCodeLast);
 constexpr const char* kWhat = "a message between processes of one data directory";
-constexpr const char* kUnknownRequest = "an unknown request";  // earlier releases say the same
 
 Error corrupt(const char* why) { return Error(ErrorCode::kCorrupt, std::string(kWhat) + ": " + why); }
 
@@ -132,7 +131,7 @@ Status get(ByteReader& in, Position& position) {
 template <size_t kPlace = 0>
 Result<IpcMessage> get_message(ByteReader& in, size_t kind) {
   if constexpr (kPlace == std::variant_size_v<IpcMessage>) {
-    return corrupt(kUnknownRequest);
+    return corrupt("an unknown request");
   } else {
     if (kind != kPlace) return get_message<kPlace + 1>(in, kind);
     std::variant_alternative_t<kPlace, IpcMessage> message;
@@ -187,9 +186,7 @@ Result<Bytes> decode_reply(ByteView message) {
     return Bytes(rest.begin(), rest.end());
   }
   if (code > 1 + kErrorLast) return corrupt("an unknown error");
-  const std::string text = TRY(in.string(kTextBytesMax));
-  const bool is_unknown = text == std::string(kWhat) + ": " + kUnknownRequest;
-  return Error(static_cast<ErrorCode>(code - 1), text, is_unknown ? ErrorCause::kUnknownRequest : ErrorCause::kNone);
+  return Error(static_cast<ErrorCode>(code - 1), TRY(in.string(kTextBytesMax)));
 }
 
 Bytes encode_hello(IpcConnection kind) {

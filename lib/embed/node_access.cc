@@ -396,11 +396,8 @@ Status NodeAccess::wait_ready(std::chrono::milliseconds timeout) {
   return with_owner([&](const NodeOwner& owner) -> Status {
     if (owner.node) return owner.node->wait_ready(time_left(until));
     const auto timeout_ms = static_cast<uint64_t>(time_left(until).count());
-    const Result<Bytes> answer = owner.client->call({ipc::WaitReady{.timeout_ms = timeout_ms}});
-    if (answer.ok()) return {};
-    return answer.error().cause() == ErrorCause::kUnknownRequest
-               ? Error(ErrorCode::kUnsupported, "the process that runs the node is of a release that does not tell")
-               : answer.error();
+    TRY(owner.client->call({ipc::WaitReady{.timeout_ms = timeout_ms}}));
+    return {};
   });
 }
 
@@ -426,11 +423,8 @@ Status NodeAccess::sync_backup(const std::string& name, std::chrono::millisecond
     const std::chrono::milliseconds rest = time_left(until);
     if (owner.node) return owner.node->sync_backup(name, rest);
     const auto timeout_ms = static_cast<uint64_t>(rest.count());
-    const Result<Bytes> answer = owner.client->call({ipc::SyncBackup{.database = name, .timeout_ms = timeout_ms}});
-    if (answer.ok()) return {};
-    return answer.error().cause() == ErrorCause::kUnknownRequest
-               ? Error(ErrorCode::kUnsupported, "the process that runs the node is of a release without backups")
-               : answer.error();
+    TRY(owner.client->call({ipc::SyncBackup{.database = name, .timeout_ms = timeout_ms}}));
+    return {};
   });
 }
 

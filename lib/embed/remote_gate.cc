@@ -26,11 +26,7 @@ Status RemoteGate::may_write() {
   return client_->check_running(name_);
 }
 
-// An owner of an earlier release does not know the message.
-Status RemoteGate::begin_forwarded() {
-  Status begun = tell(ipc::BeginWrite{file(FileKind::kDatabase)});
-  return begun.ok() || begun.error().code() != ErrorCode::kCorrupt ? begun : read_only();
-}
+Status RemoteGate::begin_forwarded() { return tell(ipc::BeginWrite{file(FileKind::kDatabase)}); }
 
 Error RemoteGate::read_only() {
   if (client_->role() == NodeRole::kSteppingDown) return Error(ErrorCode::kBusy, "writes pause: this node steps down");

@@ -73,8 +73,6 @@ inline constexpr DataEntry kDataEntries[] = {
     {"uploaded", DataEntry::kState, "lib/backup/write/upload_record.h", "the last pack that was sent to the backup"},
     {"backup-mount", DataEntry::kState, "lib/backup/store/expected_mount.h",
      "text: the mount point of a backup in a directory"},
-    {"sockets-stay", DataEntry::kState, "lib/tools/daemon/chosen_directory.h",
-     "empty: release 0.3.0 began this directory"},
     {"chosen", DataEntry::kState, "lib/preload/protocol.h",
      "the patterns of serve.databases, for the preloaded library"},
     {".commit.sock", DataEntry::kState, "lib/serve/commit_server.h",

@@ -31,9 +31,9 @@ constexpr int64_t kScanAgainNs = 200'000'000;
 // spares a cut-off where no application has any open.
 constexpr int64_t kExpiredNs = (kDatabaseAttributesMs + 100) * 1'000'000;
 
-std::string device_text(uint64_t device, bool read_only, bool expires) {
-  return (expires ? "+" : "") + std::to_string(major(device)) + ":" + std::to_string(minor(device)) +
-         (read_only ? kReadOnly : "") + "\n";
+std::string device_text(uint64_t device, bool read_only) {
+  return "+" + std::to_string(major(device)) + ":" + std::to_string(minor(device)) + (read_only ? kReadOnly : "") +
+         "\n";
 }
 
 // Named like a marker, so that an earlier release removes it before it has a mount with the same device.
@@ -108,7 +108,6 @@ Status DeadMounts::parse(const std::string& text) {
     }
     devices_.push_back(makedev(major_number, minor_number));
     if (!rest.empty()) read_only_.insert(devices_.back());
-    if (line.starts_with('+')) expiring_.insert(devices_.back());
     TRY(read_users(devices_.back()));
   }
   listed_ = devices_.size();
@@ -144,8 +143,8 @@ Status DeadMounts::add(uint64_t device, bool read_only) {
   std::erase(devices_, device);  // the number of one that is gone
   scan_when_due();
   std::string text = clock_.boot_id() + "\n";
-  for (uint64_t one : devices_) text += device_text(one, read_only_.contains(one), expiring_.contains(one));
-  TRY(files_.write_atomically(path_, as_bytes(text + device_text(device, read_only, true))));
+  for (uint64_t one : devices_) text += device_text(one, read_only_.contains(one));
+  TRY(files_.write_atomically(path_, as_bytes(text + device_text(device, read_only))));
   if (replaced_ns_ != 0) return {};
   replaced_ns_ = clock_.monotonic_ns();
   remove_markers(device);
@@ -231,11 +230,6 @@ bool DeadMounts::have_expired() {
   return have_expired_locked();
 }
 
-bool DeadMounts::do_all_expire() {
-  MutexLock lock(mutex_);
-  return expiring_.size() == listed_;
-}
-
 const OpenFilesView& DeadMounts::view() {
   if (viewed_ns_ == 0 || clock_.monotonic_ns() - viewed_ns_ > kScanAgainNs) {
     view_ = view_open_files();
@@ -318,12 +312,11 @@ std::vector<ProcessName> DeadMounts::holders(const std::vector<std::string>& fil
 
 std::vector<ProcessName> DeadMounts::beginners(const std::string& database) {
   MutexLock lock(mutex_);
+  if (have_expired_locked()) return {};
   std::map<int, int> without_wal;  // by process
   return find([&](const OpenFile& file) NO_THREAD_SAFETY_ANALYSIS {
     if (without_wal.empty()) {
-      const bool have_expired = have_expired_locked();
       for (const OpenFile& each : open_) {
-        if (have_expired && expiring_.contains(each.device)) continue;
         without_wal[each.process.pid] += had_name(each, database) ? 1 : had_name(each, database + "-wal") ? -1 : 0;
       }
     }

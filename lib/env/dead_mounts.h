@@ -5,9 +5,9 @@
 // a database is not for others before such connections are closed or cut off (db/files/cut_off.h).
 //
 // The devices of this boot's mounts stand in a file: "BOOT-ID", then "MAJOR:MINOR", one a line, replaced atomically. A
-// mount where no application could write a database has " read-only" behind it. A mount that *expires* has "+" before
-// it: the kernel kept its databases' attributes for kDatabaseAttributesMs at most. Mounts of releases before 0.2.0 do
-// not, and those releases read the "+" as a sign. One of which nobody has a file open is forgotten.
+// mount where no application could write a database has " read-only" behind it. A "+" before a device says that the
+// mount *expires*, as every mount does: the kernel keeps its databases' attributes for kDatabaseAttributesMs at most.
+// A mount on which nobody has a file open is forgotten.
 //
 // A mount without passthrough also has a *marker*: a file beside that one, named after the device. It is empty until
 // the wal-indexes in the mount's cache have been made invalid (fuse/kernel/index_watchdog.h).
@@ -19,7 +19,7 @@
 //   1       1, NAMESPACE     a WAL was passed through to a writer in that namespace, which may outlive the node
 //   2 + N   INODE, NAME      the database or -shm that the node's descriptor N served last
 //
-// Names are FNV-1a hashes. Mounts of releases before 0.5.0 have no list, and one that cannot be written is removed.
+// Names are FNV-1a hashes. A list that cannot be written is removed.
 //
 // Thread rule: any thread.
 #pragma once
@@ -92,10 +92,8 @@ class DeadMounts {
   // holders' descriptors, which needs the right to trace them. Answers the holders where that failed.
   std::vector<ProcessName> invalidate_cached(const std::string& file_name, size_t size_bytes);
 
-  // Whether there are earlier mounts, a new one has taken their place, and those that expire have done so.
+  // Whether there are earlier mounts, a new one has taken their place, and they have expired.
   bool have_expired();
-  // Whether all earlier mounts expire.
-  bool do_all_expire();
   // view_open_files(), of the last moments: whether it is complete, and has a file of this name.
   bool sees_all_processes();
   bool is_name_open(const std::string& name);
@@ -125,8 +123,7 @@ class DeadMounts {
   bool were_read_only_ GUARDED_BY(mutex_) = false;
   std::vector<OpenFile> open_ GUARDED_BY(mutex_);  // found by the last scan
   int64_t scanned_ns_ GUARDED_BY(mutex_) = 0;      // 0: never
-  std::set<uint64_t> expiring_ GUARDED_BY(mutex_);  // of all that the file named
-  size_t listed_ GUARDED_BY(mutex_) = 0;            // by the file
+  size_t listed_ GUARDED_BY(mutex_) = 0;  // by the file
   int64_t replaced_ns_ GUARDED_BY(mutex_) = 0;      // 0: this run has no mount yet
   OpenFilesView view_ GUARDED_BY(mutex_);
   int64_t viewed_ns_ GUARDED_BY(mutex_) = 0;  // 0: never

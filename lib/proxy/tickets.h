@@ -9,8 +9,8 @@
 // 3. If no answer comes, the sender withdraws the ticket over another connection, in kWithdrawHeader. If the ticket was
 //    still good, the primary repeats that header, as often as it is asked. The request can then be sent again.
 //
-// A primary that has restarted, or has forgotten a ticket, neither takes the request nor confirms a withdrawal. A
-// primary of release 0.4.0 issues no tickets. Thread rule: the proxy's loop.
+// A primary that has restarted, or has forgotten a ticket, neither takes the request nor confirms a withdrawal.
+// Thread rule: the proxy's loop.
 #pragma once
 
 #include <cstddef>

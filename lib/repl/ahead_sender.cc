@@ -6,8 +6,7 @@ namespace litefs {
 
 bool AheadSender::is_wanted() const {
   const NodeIdentity& peer = context_.link.peer();
-  return peer.kind == wire::kKindReplication && !peer.is_read_replica && context_.fed_epoch == Epoch() &&
-         context_.link.knows(wire::FrameType::kAhead);
+  return peer.kind == wire::kKindReplication && !peer.is_read_replica && context_.fed_epoch == Epoch();
 }
 
 DatabaseSender* AheadSender::sender_of(const Transaction& transaction) const {

@@ -117,7 +117,6 @@ void PrimaryHandshake::admit_replica(const wire::Hello& hello, const NodeIdentit
            "");
     source_.higher_epoch_seen(hello.epoch, hello.node);
   } else if (const std::optional<wire::Referral> referral = listener_.find_relay()) {
-    link_.set_version(std::min(wire::kVersionMax, hello.version_max));
     link_.send(*referral);
     finish();
   } else if (link_.peer().is_read_replica && !listener_.has_room_for_read_replica()) {
@@ -175,9 +174,7 @@ void PrimaryHandshake::hear_of_primary(const wire::Hello& hello, const NodeIdent
 
 void PrimaryHandshake::welcome(const wire::Hello& hello, const NodeIdentity& self) {
   const EpochsSeen epochs = source_.epochs_seen();
-  const uint64_t version = std::min(wire::kVersionMax, hello.version_max);
-  link_.set_version(version);
-  link_.send(wire::Welcome{.version = version,
+  link_.send(wire::Welcome{.version = std::min(wire::kVersionMax, hello.version_max),
                            .cluster_id = self.cluster_id,
                            .node = self.node,
                            .epoch = self.epoch,

@@ -32,8 +32,6 @@ class ReplicaLink {
   const NodeIdentity& peer() const { return peer_; }
   void set_peer(NodeIdentity peer) { peer_ = std::move(peer); }
   void set_peer_software(wire::Software software) { peer_.software = std::move(software); }
-  void set_version(uint64_t version) { version_ = version; }
-  bool knows(wire::FrameType type) const { return wire::is_known_in(version_, type); }
   int64_t now_ms() const { return now_ms_; }
   void set_now_ms(int64_t now_ms) { now_ms_ = now_ms; }
 
@@ -41,7 +39,7 @@ class ReplicaLink {
   void send(const Frame& frame) {
     scratch_.clear();
     frame.append_to(scratch_);
-    if (wire::is_known_in(version_, scratch_)) stream_->write(ByteView(scratch_));
+    stream_->write(ByteView(scratch_));
   }
   // Sends a piece of a record or of a snapshot. `owner` keeps the piece's bytes alive, so that they need no copy.
   template <class Piece>
@@ -75,7 +73,6 @@ class ReplicaLink {
   Log log_;
   RepeatLog& repeats_;
   NodeIdentity peer_;
-  uint64_t version_ = wire::kVersionMin;
   int64_t now_ms_ = 0;
   bool is_closed_ = false;
   Bytes scratch_;

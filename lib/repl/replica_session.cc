@@ -45,8 +45,7 @@ template <class F>
 void ReplicaSession::send(const F& frame) {
   scratch_.clear();
   frame.append_to(scratch_);
-  const uint64_t version = is_welcomed() ? primary_.version : wire::kVersionMin;
-  if (wire::is_known_in(version, scratch_)) stream_->write(ByteView(scratch_));
+  stream_->write(ByteView(scratch_));
 }
 
 void ReplicaSession::start(int64_t now_ms) {
@@ -160,9 +159,6 @@ Status ReplicaSession::dispatch(const wire::Frame& frame) {
 Status ReplicaSession::on_welcome(const wire::Welcome& welcome) {
   if (welcome.cluster_id == 0) return protocol_error("WELCOME of a node without a cluster");
   NodeIdentity self = sink_.identity();
-  if (welcome.version < wire::kVersionMin) {
-    return Error(ErrorCode::kInvalid, wire::no_common_version(welcome.hostname, self.hostname));
-  }
   if (self.cluster_id != 0 && welcome.cluster_id != self.cluster_id) {
     return Error(ErrorCode::kInvalid, "the node at " + stream_->peer() + " belongs to cluster " +
                                           hex16(welcome.cluster_id) + ", this node to " + hex16(self.cluster_id));

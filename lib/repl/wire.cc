@@ -147,10 +147,6 @@ Result<Hello> Hello::parse(ByteView payload) {
   h.url = TRY(r.string(kTextBytesMax));
   if (h.version_min > h.version_max) return bad("HELLO", "the version range is empty");
   if (h.node.value == 0) return bad("HELLO", "the node id is missing");
-  if (r.at_end()) {
-    h.version_min = h.version_max = kVersionUnnumbered;
-    return h;
-  }
   const uint8_t flags = TRY(r.u8());
   h.is_candidate = flags & kHelloCandidate;
   h.takes_replica = flags & kHelloTakesReplica;
@@ -245,12 +241,9 @@ Result<Welcome> Welcome::parse(ByteView payload) {
   h.url = TRY(r.string(kTextBytesMax));
   h.wall_ms = TRY(get_time(r, "WELCOME"));
   if (h.version < kVersionMin || h.version > kVersionMax) return bad("WELCOME", "unknown version");
-  if (r.at_end()) h.version = kVersionUnnumbered;
-  if (!r.at_end()) h.seen = TRY(get_epoch(r, "WELCOME"));
-  if (!r.at_end()) {
-    h.seen_of.value = TRY(r.le64());
-    h.synced = TRY(get_epoch(r, "WELCOME"));
-  }
+  h.seen = TRY(get_epoch(r, "WELCOME"));
+  h.seen_of.value = TRY(r.le64());
+  h.synced = TRY(get_epoch(r, "WELCOME"));
   if (r.remaining() >= sizeof h.stamp) {
     h.stamp = TRY(r.le64());
     if (const Result<std::string> durability = r.string(kTextBytesMax); durability.ok()) {

@@ -57,7 +57,7 @@
 //        v wall clock ms, v count, count × (v stream id, pos, v commit TXID ≤ the position's, v bytes of its
 //        log that are still to be sent), v how many databases have not been begun yet, v 0 or 1 + count,
 //        count × str url: where all other replicas are reached (0: as was said last); a replica sends count 0.
-//        Since 0.4.0 a replica whose disk is in trouble adds u8 1
+//        A replica whose disk is in trouble adds u8 1
 //   0c ACK r→p
 //        v count, count × (v stream id, v received TXID, v durable TXID ≤ received)
 //   0d GOODBYE (+) both ways
@@ -156,7 +156,7 @@
 namespace litefs::wire {
 
 inline constexpr uint8_t kPreface[8] = {0xf1, 'l', 'i', 't', 'e', 'f', 's', '\n'};
-inline constexpr uint64_t kVersionMin = 1;
+inline constexpr uint64_t kVersionMin = 4;
 inline constexpr uint64_t kVersionMax = 4;
 inline constexpr uint8_t kKindReplication = 1;
 inline constexpr uint8_t kKindWhoIsThere = 2;

@@ -17,12 +17,10 @@
 // closes. It has promised where `seen` and `seen of` are the candidate's. Positions are those of the logs; database id
 // zero says that the database cannot be read now. Epoch 0 asks for no promise. A database that has stray writes on top
 // of its last real position is named twice in a row: at that position with id zero, and then as it is.
-// One whose file is gone may be named three times: as it is, at the end of its former log, and as it is again. Releases
-// up to 0.4.0 read only the first and the last.
+// One whose file is gone may be named three times: as it is, at the end of its former log, and as it is again.
 //
 // A RESUMPTION is a HELLO of kind 7, by a last primary that wants to go on in the epoch that it names, without its
 // lease (node/authority/outage.h). A node stores that it was asked, promises nothing, and answers as to a survey.
-// Releases up to 0.4.0 refuse it.
 //
 // A FETCH is a HELLO of kind 5, by the candidate whom the node has promised. The course is that of replication, with
 // the node in the primary's place, for the databases that the candidate names in DATABASES_HELD and no others.

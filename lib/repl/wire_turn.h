@@ -32,7 +32,6 @@
 
 namespace litefs::wire {
 
-inline constexpr uint64_t kVersionWithTurns = 3;
 inline constexpr size_t kTurnPieceMax = 256u << 10;
 // Both nodes hold a proposal in memory.
 inline constexpr size_t kProposalBytesMax = 256u << 20;

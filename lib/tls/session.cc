@@ -15,7 +15,7 @@ constexpr std::string_view kNodeProtocol = "\x06litefs";
 constexpr std::string_view kHttpProtocol = "\x08http/1.1";
 constexpr const char* kOtherSecret = "the peer has another secret than this node; give all nodes the same";
 constexpr const char* kUnknownCredential =
-    "the peer lacks the secret from which this read replica's credential is made, or is of release 0.4.0 or earlier";
+    "the peer lacks the secret from which this read replica's credential is made";
 
 TlsSession& session_of(const SSL* connection) { return *static_cast<TlsSession*>(SSL_get_app_data(connection)); }
 

@@ -31,7 +31,3 @@ endforeach
 foreach name : ['interface', 'old_programs', 'rolling_upgrade']
   test('compat-' + name.replace('_', '-'), python, args: files(name + '_test.py'), priority: 1, kwargs: compat_settings)
 endforeach
-foreach release : ['0bef75e', 'eb50e74', '33a03828', 'c2f3576c']
-  test('compat-rolling-upgrade-' + release, python, args: files('rolling_upgrade_test.py'), suite: ['slow', 'full'],
-    kwargs: compat_settings + {'env': compat_settings['env'] + ['LITEFS_RELEASE=' + release]})
-endforeach

@@ -57,13 +57,6 @@ TEST_CASE("an export tells of a damaged page in the words of the releases") {
   CHECK(cause_of("the disk is gone") == ErrorCause::kNone);
 }
 
-TEST_CASE("an unknown request is refused in the words of the releases") {
-  const Error unknown = decode_ipc_request(Bytes{0xff, 0}).error();
-  CHECK(unknown.message() == "a message between processes of one data directory: an unknown request");
-  CHECK(decode_reply(encode_reply(unknown)).error().cause() == ErrorCause::kUnknownRequest);
-  CHECK(decode_reply(encode_reply(unknown.with_message("no"))).error().cause() == ErrorCause::kNone);
-}
-
 TEST_CASE("a node tells its state and status to other processes in the bytes of the releases") {
   NodeStatus status;
   std::tie(status.version, status.hostname, status.mount, status.addr, status.detail, status.waits_for) =

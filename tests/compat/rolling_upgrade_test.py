@@ -1,6 +1,6 @@
 """Nodes of the last release and of today in one raft cluster, under a writer whose commits wait for a quorum.
 The cluster has a backup, and after the upgrade it goes to TLS. Further cases upgrade `litefs serve` under applications
-that go on running. LITEFS_RELEASE names another release by its commit.
+that go on running.
 
 LITEFS_RELEASES names the directory in which `build_release` builds that release, unless it has before. Each step prints
 the longest pause between two commits. That is a timing, and so no assertion.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from any_release import ReleaseCase
 from quorum_writer import QuorumWriter
-from releases import HERE, LAST, TOP, release_of
+from releases import HERE, TOP
 from stored_backups import BUCKET_LEASE
 from support.case import main
 from support.cluster import make_primary, primary_of, start_all, write
@@ -28,7 +28,6 @@ from support.mounted import now_text
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret
 
-RELEASE = release_of(os.environ.get("LITEFS_RELEASE", LAST.commit))
 COMMITS_A_STEP = 10
 TABLE = "CREATE TABLE IF NOT EXISTS t(n INTEGER PRIMARY KEY)"
 # An empty replica gets a snapshot of a database whose log is much larger than its content.
@@ -52,8 +51,7 @@ for line in sys.stdin:
 
 def build_release():
     directory = os.environ.get("LITEFS_RELEASES", TOP / "build/releases")
-    done = subprocess.run([sys.executable, "-B", HERE / "build_release", directory, RELEASE.commit],
-                          stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([sys.executable, "-B", HERE / "build_release", directory], stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         print(done.stdout, end="")
         sys.exit(done.returncode)
@@ -120,15 +118,13 @@ class RollingUpgrade(BackedUpCase):
 
     def begin(self, *programs):
         """Starts a node for each program, the first as the primary, and the writer."""
-        backup = {} if RELEASE.is_early else {"backup": self.backup_section()}
-        self.nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum"}, **backup)
+        self.nodes = self.cluster(3, "raft", start=False, durability={"level": "quorum"}, backup=self.backup_section())
         for node, program in zip(self.nodes, programs):
             node.program = program
         start_all(self.nodes)
         self.databases = []
         self.create(self.nodes[0], "app.db", "WAL")
-        if backup:
-            self.note_first_state(self.nodes[0])
+        self.note_first_state(self.nodes[0])
         self.running = self.enterContext(contextlib.ExitStack())
         self.writer = self.running.enter_context(QuorumWriter(self.nodes, "app.db"))
         self.writes_on(self.nodes[0])
@@ -224,8 +220,7 @@ class RollingUpgrade(BackedUpCase):
         acknowledged = {(commit.number,) for commit in self.writer.acknowledged}
         for node in self.nodes:
             self.assertEqual(acknowledged - set(node.sql("app.db", "SELECT n FROM t")), set(), f"lost on {node.name}")
-        if not RELEASE.is_early:
-            self.check_backup(next(node for node in self.nodes if node.program == NEW), self.databases)
+        self.check_backup(next(node for node in self.nodes if node.program == NEW), self.databases)
 
     def test_replicas_first_and_then_to_tls(self):
         primary, *replicas = self.begin(OLD, OLD, OLD)
@@ -362,71 +357,8 @@ class GoingBackWithFiles(BackedUpFiles):
         node = self.node_with_files()
         positions = [self.upload(node, *step) for step in ((OLD, "first"), (NEW, "second"), (OLD, "third"))]
         self.assertEqual(positions, sorted(set(positions)))
-        self.assertEqual((node.data / "archive").exists(), RELEASE.has_read_replicas)
-        self.assert_stored(node, ["first", "second", "third"])
-
-
-class ArchiveApart(BackedUpFiles):
-    """Release 0.4.0 looks for the archive only among the application's files."""
-
-    def assert_refused(self, node):
-        self.upload(node, NEW, "first")
         self.assertTrue((node.data / "archive").exists())
-        before = tree_of(node.directory / "app"), (node.data / "node").read_bytes()
-        node.program = OLD
-        self.assertEqual(node.start(wait=False).end(), 1)
-        self.assertTrue(node.logged("(format 'archive', version 1) is of a later release"))
-        self.assertEqual((tree_of(node.directory / "app"), (node.data / "node").read_bytes()), before)
-        self.upload(node, NEW, "second")
-
-    def test_an_archive_in_the_data_directory_keeps_the_release_from_starting(self):
-        node = self.node_with_files()
-        self.assert_refused(node)
-        node.data.rename(self.top / "moved")
-        self.upload(node.configure(backup={"restore-if-empty": True}), OLD, "third")
         self.assert_stored(node, ["first", "second", "third"])
-
-    def test_so_does_an_archive_in_a_place_of_its_own(self):
-        node = self.node_with_files().configure(lease=BUCKET_LEASE)
-        node.use_default_data_dir(node.directory / "app").environment["XDG_STATE_HOME"] = str(self.top / "state")
-        self.assert_refused(node)
-        self.assert_stored(node, ["first", "second"])
-
-
-class Erasure(BackedUpCase):
-    def test_an_old_node_is_named_and_the_release_restores_all_other_databases(self):
-        new, old = nodes = self.cluster(2, start=False, backup=self.backup_section())
-        old.program = OLD
-        start_all(nodes)
-        for name in "gone.db", "app.db":
-            new.sql(name, TABLE, "INSERT INTO t VALUES(1)")
-        self.note_first_state(new)
-        moment = now_text()
-        new.sql("app.db", "INSERT INTO t VALUES(2)")
-        new.output("delete", "gone.db")
-        until(lambda: f"{old.url} (it gives no answer: its release" in new.litefs("erase", "-force", "gone.db").stderr)
-        self.assertEqual(self.restored_rows(old, "app.db", "-txid", self.first_position), [(1,)])
-        self.assertEqual(self.restored_rows(old, "app.db"), [(1,), (2,)])
-        old.output("restore", "-all", "-time", moment, "all")
-        self.assertEqual([path.name for path in (old.directory / "all").glob("*.db")], ["app.db"])
-        make_primary(old)
-        refused = new.litefs("erase", "-force", "-url", old.url, "gone.db")
-        self.assertIn("lacks this command: upgrade it", refused.stderr)
-        old.sql("gone.db", TABLE, "INSERT INTO t VALUES(3)")
-        self.check_backup(old, ["app.db", "gone.db"])
-
-
-class WithoutForwarding(ReleaseCase):
-    def test_a_replica_that_forwards_writes_tells_an_old_primary_to_upgrade(self):
-        primary, replica = nodes = [node.use("serve") for node in self.cluster(2, start=False)]
-        primary.program = OLD
-        replica.configure(**{"replica-writes": "forward"})
-        start_all(nodes)
-        primary.sql("app.db", "PRAGMA journal_mode=WAL", TABLE)
-        until(lambda: replica.read("app.db", "SELECT count(*) FROM t"))
-        write = replica.litefs("run", "--", "sqlite3", replica.mount / "app.db", "INSERT INTO t VALUES(NULL)")
-        self.assertIn("database is locked", write.stderr)
-        replica.until_logged("takes no forwarded writes: upgrade it")
 
 
 class OldApplication:
@@ -561,7 +493,7 @@ class ReadReplica(ReleaseCase):
             for replica in early, late:
                 replica.until_rows(range(1, row + 1))
         for replica in early, late:
-            self.assertEqual(replica.logged("this node is a read replica") > 0, RELEASE.has_read_replicas)
+            self.assertTrue(replica.logged("this node is a read replica"))
             replica.stop()
             replica.configure(lease={"home-region": "ams"}).start()
         until(lambda: (voter.data / "roster").read_text().count("\nnode ") == 1)
@@ -578,37 +510,5 @@ class ReplicaCredential(ReleaseCase):
             for node in reversed(nodes):
                 node.stop()
 
-
-class LeftBehind(ReleaseCase):
-    def test_an_old_replica_of_a_primary_with_tls_logs_why_it_is_refused(self):
-        primary, replica = self.cluster(2, start=False)
-        primary.configure(security={"secret": new_secret()}).start().sql("app.db", TABLE)
-        replica.program = OLD
-        replica.start(wait=False).until_logged("that node requires TLS")
-        primary.until_logged("does not speak TLS, which this node requires")
-        self.assertEqual((primary.status()["peers"], replica.status()["databases"]), ([], []))
-
-    def test_a_replica_with_tls_of_an_old_primary_logs_why_it_cannot_follow(self):
-        primary, replica = self.cluster(2, start=False)
-        primary.program = OLD
-        primary.start().sql("app.db", TABLE)
-        replica.configure(security={"secret": new_secret()}).start(wait=False).until_logged("a release without TLS")
-        self.assertTrue(replica.reload({**replica.config["security"], "accept-plain": True}))
-        until(replica.is_ready)
-        replica.reach(primary, "app.db")
-
-
-if RELEASE.is_early:
-    del ServedUpgrade, WithoutForwarding, OldLibrary
-elif RELEASE.has_preload:
-    del LeftBehind, WithoutForwarding
-else:
-    del LeftBehind, OldLibrary
-if not RELEASE.has_files:
-    del FilesAndFeed, GoingBackWithFiles
-if not RELEASE.has_read_replicas:
-    del ReplicaCredential
-if RELEASE.version != "0.4.0":
-    del ArchiveApart, Erasure
 
 main()

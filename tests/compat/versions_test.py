@@ -9,12 +9,14 @@ from support.case import main
 from support.node import until
 
 PREFACE = b"\xf1litefs\n"
+TOO_OLD = ("the liblitefs of node 'old' is too old to talk to that of node 'node1': stop 'old', install the newer "
+           "release there, and start it again on the same data directory")
 
 
-def welcome_of_c887370(hostname):
-    """Version 1, a cluster, a node, epoch 1, the host name, no URL, the time 0; later releases add to it."""
-    payload = b"\x01" + struct.pack("<QQ", 7, 9) + b"\x01" + bytes([len(hostname)]) + hostname.encode() + b"\x00\x00"
-    return PREFACE + struct.pack("<IB", len(payload), 3) + payload
+def refusal_of_old_primary():
+    """REFUSE with the code 1, a text of 128 to 255 bytes, and no URL. Release 0.4.0 answers a later version so."""
+    payload = bytes([1, len(TOO_OLD), 1]) + TOO_OLD.encode() + b"\x00"
+    return PREFACE + struct.pack("<IB", len(payload), 4) + payload
 
 
 class Versions(ReleaseCase):
@@ -38,14 +40,13 @@ class Versions(ReleaseCase):
 
             def refusal():
                 try:
-                    self.enterContext(listener.accept()[0]).sendall(welcome_of_c887370("old"))
+                    self.enterContext(listener.accept()[0]).sendall(refusal_of_old_primary())
                 except BlockingIOError:
                     pass
                 status = replica.litefs("status")
                 return "too old" in status.stdout and status
             status = until(refusal)
-        self.assertIn("the liblitefs of node 'old' is too old to talk to that of node 'node1': stop 'old', install the "
-                      "newer release there, and start it again on the same data directory", status.stdout)
+        self.assertIn(TOO_OLD, status.stdout)
         self.assertEqual(status.returncode, 3)
 
 

@@ -1,4 +1,4 @@
-// The bytes that nodes of release 0bef75e send to each other. A node of that release cannot talk to one that writes or
+// The bytes that nodes of release 0.5.0 send to each other. A node of that release cannot talk to one that writes or
 // reads them otherwise, so no line of these tables may change: a later wire version adds frames and lines of its own.
 #include <string>
 #include <string_view>
@@ -104,30 +104,30 @@ TEST_CASE("codes on the wire have the numbers of the release") {
 }
 
 TEST_CASE("the introductions have the bytes of the release") {
-  const wire::Hello hello{1, 1, wire::kKindSurvey, 0xc1c2, NodeId{0xd1d2}, Epoch{300}, "a", "u", true, false, {{"x*"}}};
-  check_frame(hello, "1e00000001010104c2c1000000000000d2d1000000000000ac0201610175010102782a");
-  const wire::Welcome welcome{1, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}};
-  check_frame(welcome, "210000000301c2c1000000000000d2d100000000000003016101754d05e2e100000000000004");
+  const wire::Hello hello{1, 4, wire::kKindSurvey, 0xc1c2, NodeId{0xd1d2}, Epoch{300}, "a", "u", true, false, {{"x*"}}};
+  check_frame(hello, "1e00000001010404c2c1000000000000d2d1000000000000ac0201610175010102782a");
+  const wire::Welcome welcome{4, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}};
+  check_frame(welcome, "210000000304c2c1000000000000d2d100000000000003016101754d05e2e100000000000004");
 }
 
-TEST_CASE("a disk's stamp follows the bytes that earlier releases read") {
-  const wire::Welcome welcome{1, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}, 9};
-  check_frame(welcome, "290000000301c2c1000000000000d2d100000000000003016101754d05e2e1000000000000040900000000000000");
+TEST_CASE("a disk's stamp has the bytes of the release") {
+  const wire::Welcome welcome{4, 0xc1c2, NodeId{0xd1d2}, Epoch{3}, "a", "u", 77, Epoch{5}, NodeId{0xe1e2}, Epoch{4}, 9};
+  check_frame(welcome, "290000000304c2c1000000000000d2d100000000000003016101754d05e2e1000000000000040900000000000000");
   check_frame(wire::Synced{9}, "08000000830900000000000000");
 }
 
-TEST_CASE("the frames of wire version 2 keep their bytes") {
+TEST_CASE("the frame SOFTWARE keeps its bytes") {
   check_frame(wire::Software{"0.2.0", "1a2b3c4"}, "0e0000001205302e322e300731613262336334");
 }
 
-TEST_CASE("the frames of relays, of wire version 4, keep their bytes") {
+TEST_CASE("the frames of relays keep their bytes") {
   check_frame(wire::SourceState{.ticket = 300, .lag_ms = 7}, "0300000084ac0208");
   check_frame(wire::Referral{NodeId{4}, "u", 300, Epoch{3}}, "0d0000008504000000000000000175ac0203");
   check_frame(wire::RelayState{.is_fit = true, .fed = 19}, "02000000860113");
   check_frame(wire::Ping{300}, "0200000087ac02");
 }
 
-TEST_CASE("the frames of wire version 3 keep their bytes") {
+TEST_CASE("the frames of forwarded writes keep their bytes") {
   using enum wire::Turn::Step;
   check_numbers({kWanted, kWantedNew, kKept, kPiece, kProposed, kReturned, kGranted, kRecalled, kEnded, kCommitted,
                  kRefused, kUnknown, kForbidden, kAsked});

@@ -72,10 +72,8 @@ class OwnDirectory(ContainerCase):
         self.assertEqual(later.run().rows(), [1])
         self.assertEqual([path for path in later.data.iterdir() if path.is_symlink() or path.is_socket()], [])
 
-    def test_a_node_with_the_link_of_an_earlier_release_outlives_its_files(self):
-        container = self.container()
-        container.data.mkdir(parents=True)
-        (container.data / "db").symlink_to(container.volume)  # as 0.3.0 begins it
+    def test_a_node_with_the_link_in_its_data_directory_outlives_that_directory(self):
+        container = self.configured(serve={"preload": True})
         self.assertTrue(container.run().add(1))
         self.assertTrue((container.data / "api.sock").is_socket())
         self.succeeds(container, "backup", "sync")

@@ -37,10 +37,7 @@ Bytes part_of(const Frame& frame) {
 // Parses a payload, and answers the frame's part.
 template <class Frame>
 Result<Bytes> transcribe_as(ByteView payload) {
-  Frame frame = TRY(Frame::parse(payload));
-  // No encoder writes the version that had no number.
-  if constexpr (std::is_same_v<Frame, wire::Welcome>) frame.version = std::max(frame.version, wire::kVersionMin);
-  return part_of(frame);
+  return part_of(TRY(Frame::parse(payload)));
 }
 
 // No default: the compiler then asks for each new frame.

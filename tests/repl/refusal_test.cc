@@ -178,54 +178,27 @@ TEST_CASE("a primary refuses who does not belong to it, and says why") {
   if (expected == wire::RefuseCode::kHigherEpoch) CHECK(primary.epoch_seen == 4);
 }
 
-TEST_CASE("a primary speaks the highest version that its replica knows, and sends no frame of a later one") {
+TEST_CASE("a primary speaks its own version to a replica that also knows earlier or later ones") {
   TempDir dir;
   TestPrimary primary(dir.path());
-  for (const uint64_t theirs : {uint64_t{1}, uint64_t{2}, wire::kVersionMax + 5}) {
-    CAPTURE(theirs);
-    wire::Hello hello = stranger();
-    hello.version_max = theirs;
-    RawPeer peer(primary.address());
-    peer.say_hello(hello);
-    REQUIRE(peer.wait_frame(wire::FrameType::kHeartbeat));
-    const uint64_t agreed = wire::Welcome::parse(*peer.payload(wire::FrameType::kWelcome)).value().version;
-    CHECK(agreed == std::min(theirs, wire::kVersionMax));
-    CHECK(peer.payload(wire::FrameType::kSoftware).has_value() == (theirs >= 2));
-  }
-}
-
-TEST_CASE("a replica of version 3 gets no pages ahead") {
-  TempDir dir;
-  TestPrimary primary(dir.path());
-  primary.commit("a");
   wire::Hello hello = stranger();
-  hello.version_max = 3;
+  hello.version_min = 1;
+  hello.version_max = wire::kVersionMax + 5;
   RawPeer peer(primary.address());
   peer.say_hello(hello);
-  REQUIRE(peer.wait_frame(wire::FrameType::kLog));
-  std::vector<Pgno> pgnos(1000);
-  std::iota(pgnos.begin(), pgnos.end(), 1);
-  primary.spill("a", pgnos);
-  primary.status();  // the session has heard of them
-  primary.commit_spilled("a");
-  REQUIRE(peer.wait_heard(pgnos.size() * 3500));
-  CHECK(primary.spill_reads == 0);
-  CHECK_FALSE(peer.payload(wire::FrameType::kAhead));
-  CHECK_FALSE(peer.payload(wire::FrameType::kLogSplice));
+  REQUIRE(peer.wait_frame(wire::FrameType::kHeartbeat));
+  CHECK(wire::Welcome::parse(*peer.payload(wire::FrameType::kWelcome)).value().version == wire::kVersionMax);
+  CHECK(peer.payload(wire::FrameType::kSoftware));
 }
 
-TEST_CASE("a replica of the release whose protocol had no number is told to upgrade") {
+TEST_CASE("a replica of release 0.4.0 is told to upgrade") {
   TempDir dir;
   TestPrimary primary(dir.path());
-  Bytes hello;
   wire::Hello old = stranger();
-  old.version_max = 1;
-  old.append_to(hello);
-  hello.resize(hello.size() - 2);  // it has neither flags nor globs
-  store_le32(hello.data(), static_cast<uint32_t>(hello.size() - wire::kFrameHeaderBytes));
+  old.version_min = 1;
+  old.version_max = 3;
   RawPeer peer(primary.address());
-  peer.say(wire::kPreface);
-  peer.say(hello);
+  peer.say_hello(old);
   const wire::Refuse refuse = peer.refuse();
   CHECK(refuse.code == wire::RefuseCode::kVersion);
   CHECK(refuse.text.starts_with("the liblitefs of node 'raw' is too old to talk to that of node 'one': stop 'raw'"));

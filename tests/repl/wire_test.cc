@@ -189,11 +189,8 @@ TEST_CASE("a frame cut at any byte is an error, unless later versions may append
     // The bytes of a piece have no structure; what is cut there shows when pieces are put together.
     bool ends_in_bytes =
         type == wire::FrameType::kLog || type == wire::FrameType::kSnapshotData || type == wire::FrameType::kAhead;
-    // Their last fields came later, and have so many bytes here.
-    const std::map<wire::FrameType, size_t> later = {
-        {wire::FrameType::kHello, 2}, {wire::FrameType::kWelcome, 10}, {wire::FrameType::kHeartbeat, 1}};
-    const bool has_grown = later.contains(type);
-    const size_t end = payload.size() - (ends_in_bytes ? 10 : has_grown ? later.at(type) : 0);
+    const bool has_grown = type == wire::FrameType::kHeartbeat;  // its last byte is optional
+    const size_t end = payload.size() - (ends_in_bytes ? 10 : has_grown ? 1 : 0);
     for (size_t n = 0; n < end; ++n) CHECK_FALSE(parse_again({.type = type, .payload = payload.first(n)}).ok());
     if (has_grown) CHECK(parse_again({.type = type, .payload = payload.first(end)}).ok());
     Bytes longer(payload.begin(), payload.end());

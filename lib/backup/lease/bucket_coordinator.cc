@@ -199,10 +199,8 @@ class BucketCoordinator final : public Coordinator {
       if (change.record_version != before.entries.record.version)
         return Error(ErrorCode::kBusy, "the lease has changed since it was read");
       const std::shared_ptr<ObjectStore> store = TRY(lease_lane_.store(options));
-      // A holder of release 0.3.0 takes a lease back one second after it has handed it off.
-      const bool is_race = change.lock == CoordinatorChange::Lock::kTake;
-      return (is_race ? write_first_within_rate : write_within_rate)(
-          env_.runtime, [&] { return store_lease(*store, before, change, options.deploy_environment); });
+      return write_within_rate(env_.runtime,
+                               [&] { return store_lease(*store, before, change, options.deploy_environment); });
     };
     lease_lane_.run(write, std::move(done));
   }

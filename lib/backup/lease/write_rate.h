@@ -13,8 +13,5 @@ using ObjectWrite = std::function<Status()>;
 
 // Calls `write`, and if the store is unavailable once more after a second. A store without the limit is not slowed.
 Status write_within_rate(Runtime& runtime, const ObjectWrite& write);
-// Likewise for an object that was written a moment ago, if another node may write it as soon as the store allows. It
-// tries often towards the end of that second.
-Status write_first_within_rate(Runtime& runtime, const ObjectWrite& write);
 
 }  // namespace litefs

@@ -87,11 +87,6 @@ Status CutOff::check_no_direct_user() {
 Status CutOff::check_all_will_fail(bool has_index, bool sees_all) {
   DeadMounts& mounts = *env_.dead_mounts;
   const std::string& name = paths_.name();
-  const std::vector<ProcessName> beginners = mounts.beginners(name);
-  if (!beginners.empty()) return waits_for(beginners, "on the mount of an earlier release, and must be closed there");
-  if (!sees_all && !mounts.do_all_expire()) {
-    return Error(ErrorCode::kBusy, "processes may have it open on the mount of an earlier release, and must close it");
-  }
   // With locking_mode=EXCLUSIVE a connection keeps its wal-index in its own memory, and asks the mount nothing.
   const std::vector<ProcessName> with_wal = mounts.holders({name + "-wal"});
   const std::vector<ProcessName> with_index = mounts.holders({name + "-shm"});

@@ -37,7 +37,6 @@ Status StatusBoard::not_stopped() {
 }
 
 void StatusBoard::report(DatabaseState state, const std::string& why, bool is_unreplicated) {
-  // Released commands look for these words.
   const std::string detail = is_unreplicated ? "not replicated: " + why : why;
   {
     MutexLock lock(mutex_);

@@ -87,7 +87,7 @@ bool is_covered(const Roster& roster, const SurveyedCopy& lost, const SurveyedCo
 }
 
 // A node stores its stamp, and a primary its epoch as synced, before the roster has them. So one that says less has
-// gone back in time. Releases up to 0.4.0 say no stamp.
+// gone back in time. The stamp 0 means that the node has none yet.
 bool has_gone_back(const Roster& roster, const wire::Welcome& said) {
   if (said.stamp == kForgetfulStamp) return true;
   const auto known = roster.stamps.find(said.node);

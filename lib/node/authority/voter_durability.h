@@ -32,7 +32,7 @@ class VoterDurability {
   static constexpr size_t kTextBytesMax = 512;
 
   explicit VoterDurability(const Options& options);
-  // Nothing: `text` is no setting. Releases up to 0.5.0, and nodes that cannot be elected, tell an empty text.
+  // Nothing: `text` is no setting. Release 0.5.0, and nodes that cannot be elected, tell an empty text.
   static std::optional<VoterDurability> parse(const std::string& text);
   std::string text() const { return front_end_ + " " + levels_text(); }
   // The text without the front end. It is the same on voters that agree.

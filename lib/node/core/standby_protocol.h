@@ -8,9 +8,6 @@
 //   node    run MS                  the application is to run; repeated at each renewal of the lease
 //   node    stop MS                 the application is to end; repeated likewise
 //   guard   failing                 the application fails again and again
-//
-// Since 0.4.0:
-//
 //   guard   clock GUARD_MS          asks for the node's time, as the two may be in different time namespaces
 //   node    clock GUARD_MS NODE_MS
 //   node    freeze MAX_MS CLUSTER   before the first `run`: for so long after a deadline the application may stay

@@ -13,7 +13,7 @@ constexpr int64_t kRunsForMs = 2000;
 // Some servers answer before they load the parts that fail.
 constexpr int64_t kSettleMs = 5000;
 constexpr int64_t kUsualStatusMaxMs = 3000;
-// A successor that tells nothing for so long has no port, or is of a release before 0.4.0.
+// A successor that tells nothing for so long has no port.
 constexpr int64_t kUnheardMaxMs = 10'000;
 constexpr int kInternalError = 500;
 

@@ -19,21 +19,6 @@ constexpr int64_t kStoreAgainMs = 1000;
 // After a withdrawal, the roster's keeper has so long to begin its note.
 constexpr int64_t kPledgeAgainMs = 1000;
 constexpr int64_t kJoinMaxMs = 4000;
-// Of the protocol. Release 0.4.0 waits too, but shares its version with one that does not.
-constexpr uint64_t kVersionThatWaits = 4;
-
-// Leaves out those whose release is not known to wait for Roster::stays_ms as a successor.
-std::vector<Witness> keep_those_that_wait(std::vector<Witness> voters, const std::vector<ReplicaStatus>& replicas) {
-  std::erase_if(voters, [&](const Witness& voter) {
-    if (!voter.answer || voter.answer->version >= kVersionThatWaits) return !voter.answer;
-    return std::ranges::none_of(replicas, [&](const ReplicaStatus& status) {
-      const std::string& release = status.replica.software.version;
-      const bool is_old = release.starts_with("0.1.") || release.starts_with("0.2.") || release.starts_with("0.3.");
-      return status.replica.node == voter.answer->node && !is_old;
-    });
-  });
-  return voters;
-}
 
 }  // namespace
 
@@ -183,8 +168,9 @@ void StoreOutage::try_to_overstay(const std::vector<Witness>& voters, int64_t as
   Evidence evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, machine_.settings.url)};
   evidence.self.answer->epoch = term.epoch();
   evidence.has_standby = has_standby();
-  const bool stays = rosters().front()->stays_ms != 0;
-  evidence.peers = stays ? keep_those_that_wait(voters, parts_.server.status()) : voters;
+  evidence.peers = voters;
+  if (rosters().front()->stays_ms != 0)
+    std::erase_if(evidence.peers, [](const Witness& voter) { return !voter.answer; });
   int64_t stays_ms = INT64_MAX;
   for (const Roster* roster : rosters()) {
     evidence.lease.roster = *roster;

@@ -16,11 +16,6 @@ constexpr int64_t kExitRepeatMs = 120'000;
 // Events that overlap, or follow each other so closely, count as one incident.
 constexpr int64_t kOneIncidentMs = 10'000;
 
-// An earlier release would log the connection as a stranger's.
-bool has_timeline(const std::string& release) {
-  return !release.starts_with("0.1.") && !release.starts_with("0.2.") && !release.starts_with("0.3.");
-}
-
 TimelineEvent lost_states_event(const std::vector<LostStates::Entry>& entries) {
   const LostState& state = entries.front().state;
   const std::string others = entries.size() > 1 ? " and " + std::to_string(entries.size() - 1) + " more" : "";
@@ -191,7 +186,7 @@ void IncidentWatch::follow_source() {
   // A node that may be elected needs the link's heartbeat, to tell since when the primary has been silent.
   const bool may_be_elected = parts_.elects() && parts_.options.candidate;
   const bool wants_quiet = replica.is_read_replica() || (!may_be_elected && !parts_.options.lease.region.empty());
-  links_.follow(has_timeline(followed.software.version) ? url : "", wants_quiet);
+  links_.follow(url, wants_quiet);
 }
 
 void IncidentWatch::follow_problems(Problems found) {
@@ -311,12 +306,6 @@ Situation IncidentWatch::situation() {
   situation.nodes.insert(situation.nodes.begin(), summary());
   situation.places = links_.other_places();
   situation.places.push_back(place());
-  // Releases up to 0.4.0 send only a summary.
-  for (const NodeSummary& one : situation.nodes) {
-    if (std::ranges::count(situation.places, one.node, &Placement::node) != 0) continue;
-    const Placement::Role role = one.is_primary ? Placement::Role::kPrimary : Placement::Role::kReplica;
-    situation.places.push_back({.node = one.node, .hostname = one.hostname, .role = role});
-  }
   const int64_t now_ms = parts_.env.clock.wall_ms();
   int64_t calm_since_ms = 0;
   for (TimelineEvent& event : situation.timeline) {

@@ -86,10 +86,6 @@ Status ReplicaRole::tell(const std::vector<wire::Turn>& frames) {
     return {};
   }
   if (!session) return Error(ErrorCode::kBusy, "this replica has no connection to a primary");
-  if (session->primary().version < wire::kVersionWithTurns) {
-    return Error(ErrorCode::kReadOnly, "the primary '" + session->primary().hostname +
-                                           "' takes no forwarded writes: upgrade it to 0.3.0 or later");
-  }
   for (const wire::Turn& frame : frames) session->tell(frame);
   return {};
 }

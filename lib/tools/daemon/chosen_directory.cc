@@ -26,9 +26,6 @@
 namespace litefs {
 namespace {
 
-// An empty file in a default data directory that release 0.3.0 has begun.
-constexpr const char* kSocketsStayName = "sockets-stay";
-
 // A directory can have only shared locks, so a node takes its own and then looks for others.
 std::vector<uint64_t> lock_bytes_of(const FileChoice& choice) {
   std::vector<uint64_t> bytes;
@@ -60,21 +57,6 @@ bool has_default_data_dir(const Options& options) {
 bool keeps_sockets_apart(const Options& options) {
   return has_default_data_dir(options) && !needs_preload(options) &&
          !(options.takes_peers && options.lease.promotes_on_write);
-}
-
-// Whether DATA/db is still the link of release 0.3.0. Later releases write the patterns before they make a link.
-Result<bool> has_link_of_old_release(FileSystem& files, const std::string& data_dir) {
-  const std::string link = data_dir + "/db";
-  if (!TRY(files.exists(link))) return false;
-  const FileInfo info = TRY(files.info(link));
-  if (!S_ISLNK(info.mode)) return false;
-  if (TRY(files.exists(data_dir + "/" + kSocketsStayName))) return true;
-  return !TRY(files.exists(data_dir + "/" + kChosenName));
-}
-
-Status mark_that_sockets_stay(FileSystem& files, const std::string& data_dir) {
-  const std::string mark = data_dir + "/" + kSocketsStayName;
-  return TRY(files.exists(mark)) ? Status() : files.write_atomically(mark, {});
 }
 
 // What write_patterns() has noted at the last start. Without that note every database counts as chosen.
@@ -166,10 +148,8 @@ Status ChosenDirectory::take(const Log& log) {
   TRY(files_.make_directories(options_.data_dir));
   TRY(check_no_database_becomes_file(files_, options_));
   TRY(clear_place_of_link(root));
-  const bool is_old = has_default_data_dir(options_) && TRY(has_link_of_old_release(files_, options_.data_dir));
-  // If a full disk takes no mark, the missing patterns tell the next start.
-  if (!is_old || mark_that_sockets_stay(files_, options_.data_dir).ok()) TRY(write_patterns(options_.data_dir));
-  const bool is_apart = !is_old && keeps_sockets_apart(options_) && take_sockets_dir();
+  TRY(write_patterns(options_.data_dir));
+  const bool is_apart = keeps_sockets_apart(options_) && take_sockets_dir();
   if (!is_apart) TRY(files_.remove_if_there(options_.data_dir + "/" + kSocketsFileName));
   TRY(is_apart ? keep_sockets_apart(root) : make_link(options_.data_dir, root));
   TRY(keep_archive_apart(root, log));

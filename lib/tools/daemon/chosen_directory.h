@@ -4,8 +4,7 @@
 // choosing the same files.
 //
 // By default data.dir lies in that directory, where the application's own archives and copies meet it. So the link and
-// the sockets are kept in a directory in memory instead (env/data_layout.h), which ends with this object. A data
-// directory that release 0.3.0 has begun keeps both, as scripts may use them, until its owner removes the link.
+// the sockets are kept in a directory in memory instead (env/data_layout.h), which ends with this object.
 //
 // Thread rule: one thread at a time.
 #pragma once

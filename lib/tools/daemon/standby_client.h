@@ -57,7 +57,7 @@ class StandbyClient {
   int64_t node_until_ms_ = 0;
   int64_t confirmed_ms_ = -1;
   int64_t orphaned_until_ms_ = kNoDeadline;
-  std::optional<int64_t> node_ahead_ms_;  // at most; a node of 0.3.0 does not tell
+  std::optional<int64_t> node_ahead_ms_;  // at most; nothing until the node has told its time
   int time_questions_ = 0;
   int64_t freeze_max_ms_ = 0;
   uint64_t cluster_ = 0;
