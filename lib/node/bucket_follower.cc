@@ -48,7 +48,7 @@ void BucketFollower::tick() {
   const bool is_first = !has_tried_ && lease.has_been_read() && has_no_url;
   if (is_following_ || (now_ms() < next_ms_ && !is_first)) return;
   is_following_ = has_tried_ = true;
-  machine_.jobs().post([this, began_ms = now_ms(), overwrites_before = overwritten_epoch()] {
+  machine_.post_job([this, began_ms = now_ms(), overwrites_before = overwritten_epoch()] {
     parts_.threads.loop.post([this, began_ms, outcome = follow(overwrites_before)] { followed(outcome, began_ms); });
   });
 }

@@ -228,7 +228,7 @@ Node::Node(const NodeEnvironment& environment, const Options& options, const Opt
            .doubts_changed =
                [this] {
                  databases_->set_due();
-                 roles_->align_soon();
+                 roles_->reconcile_soon();
                }})),
       databases_(std::make_unique<DatabaseRoles>(
           env_, options_.lease.elects(), *store_, *commits_,

@@ -304,7 +304,7 @@ inline upload() {
   confirm()
 }
 
-/* ---- replication: lib/node/primary, lib/node/replica and lib/node/failover/primary_activation.cc ---- */
+/* ---- replication: lib/node/primary, lib/node/replica and lib/node/failover/role_machine.cc ---- */
 
 #define HAS_MAJORITY (COUNT(term[n].heard) >= 2 && !term[n].has_stand_ins)
 

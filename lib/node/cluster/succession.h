@@ -1,7 +1,7 @@
 // Tells the other nodes of the cluster, as far as they are known, that this node has become the primary.
 //
 // After `litefs promote --force` the former primary may live on where this node could not reach it, or be started
-// again. It is told as soon as it answers, and takes no more writes then (failover/peer_events.cc). Replicas follow.
+// again. It is told as soon as it answers, and takes no more writes then (failover/role_machine.cc). Replicas follow.
 // Where one of them is itself the primary by now, in a higher epoch, this node hears of that. Thread rule: the loop's
 // thread.
 #pragma once

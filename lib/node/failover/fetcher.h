@@ -1,6 +1,6 @@
 // Gets the transactions that another node has beyond this one, for a node that is about to lead.
 //
-// Thread rule: a job of RoleJobs.
+// Thread rule: a job of the role machine.
 #pragma once
 
 #include <functional>

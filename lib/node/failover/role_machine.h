@@ -14,24 +14,23 @@
 //   LeaseClient        the lease's backend, and what it said last
 //   Election           when this node competes, or asks for the role as it is in the home region
 //   PrimaryTracker     whom this node follows
-//   PeerEvents         what other nodes say
 //   StandbyServer      the applications that run on the primary alone
 //   ApplicationFitness what a primary does about an application that fails
 //   StoreOutage        whether this node goes on while the bucket is away
 //   StaticReturn       whether a static primary may take its lease back
-//   RoleJobs           the thread, which runs a PrimaryActivation or a LeaseHandoff
 //
 // Thread rule: the loop's thread, where a function does not say otherwise.
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <optional>
 
+#include "base/repeat_log.h"
+#include "env/worker_pool.h"
 #include "node/failover/application_fitness.h"
 #include "node/failover/election.h"
-#include "node/failover/lease_handoff.h"
-#include "node/failover/peer_events.h"
-#include "node/failover/primary_activation.h"
+#include "node/failover/primary_tracker.h"
 #include "node/failover/standby_server.h"
 #include "node/failover/static_return.h"
 #include "node/failover/store_outage.h"
@@ -39,10 +38,11 @@
 
 namespace litefs {
 
-// It has over 30 functions: beside the transitions, it answers all that the node asks about its role.
-class RoleMachine final : private LeaseListener {
+class RoleMachine final : private LeaseListener, private PrimaryRole::Owner {
  public:
   using Settings = RoleSettings;
+  // How long a handoff may wait for its successor while writes go on, and then again with writes paused.
+  static constexpr int64_t kHandoffMaxMs = 5000;
 
   // By the thread that starts and stops the node, in this order. open() before the loop runs.
   RoleMachine(const RoleParts& parts, Settings settings);
@@ -66,15 +66,16 @@ class RoleMachine final : private LeaseListener {
   ApplicationState application() const { return application_.state(); }
   // Meanwhile other nodes ask for a handoff in vain.
   void keep_lease(bool keeps) { state_.keep_lease(keeps); }
-  // Has DatabaseRoles::align() called.
-  void align_soon() { jobs_.align_soon(); }
+  // Runs `job` on the machine's own thread, after the jobs before it. Once the node serves, no other thread changes
+  // the roles of the databases.
+  void post_job(std::function<void()> job) { jobs_.post(std::move(job)); }
+  // Has a job promote or demote the databases whose role differs from the node's.
+  void reconcile_soon();
 
-  // The parts that RoleRequests works with.
   const RoleState& state() const { return state_; }
-  const LeaseClient& lease() const { return lease_; }
+  LeaseClient& lease() { return lease_; }
   Election& election() { return election_; }
   PrimaryTracker& tracker() { return tracker_; }
-  RoleJobs& jobs() { return jobs_; }
   StoreOutage& outage() { return outage_; }
   StandbyServer& standby() { return standby_; }
   const StaticReturn& static_return() const { return return_; }
@@ -97,13 +98,23 @@ class RoleMachine final : private LeaseListener {
                 const std::string& trouble = "");
   // A static primary steps down, as `node` is the primary in a later epoch. It looks for that node at `url`.
   void give_way(const std::string& url, Epoch epoch, NodeId node);
+  // Another node leads, has led or is to lead. Does nothing unless this node holds the lease.
+  void step_down_for_other(const Error& why);
+  void heard_of_primary(const wire::Welcome& there, const std::string& url);
   const Settings& settings() const { return settings_; }
 
+  // For StoreOutage: the term has a later end; this node begins a term in its own last epoch.
+  void take_deadline();
+  void resume(const Decision& decision);
+  // For StaticReturn: the node is about to get the lease, and the nodes at these URLs have transactions that it lacks.
+  void set_nodes_ahead(std::vector<std::string> urls) { ahead_ = std::move(urls); }
+
  private:
+  class Handoff;
+
   void tick();
   void look_for_primary(PrimarySearch& search);
   void leave_will();
-  void take_deadline();
   void check_deadline();
   void check_majority();
   void check_durability();
@@ -120,21 +131,39 @@ class RoleMachine final : private LeaseListener {
   void lease_observed(const LeaseState& state) override;
   bool lease_requested(const LeasePeer& by) override;
 
+  // PrimaryRole::Owner. These calls come from within sessions.
+  bool told_of_primary(const NodeIdentity& primary) override;
+  void promise(const NodeIdentity& candidate, std::function<void(const Status&)> done) override;
+  Result<NodeIdentity> feeds_as(const NodeIdentity& replica) override;
+  Status check_replica(const NodeIdentity& replica, const std::map<std::string, wire::DatabaseHeld>& held) override;
+  std::optional<int64_t> lag_to_tell_ms() override;
+  void followers_changed() override;
+  void acknowledged(const std::string& name, TxId to_sync) override;
+  void handoff_wanted(NodeId replica) override;
+  void higher_epoch_seen(Epoch epoch, NodeId seen_by) override;
+  bool judge_announcement(const NodeIdentity& primary, const std::string& promoted = "");
+  Evidence evidence_about(Occasion occasion, const NodeIdentity& other) const;
+  void replaced_by(const NodeIdentity& primary);
+
   // The transitions.
   void set_role(NodeRole role);
-  void resume(const Decision& decision);
   void catch_up(const std::map<std::string, Positions>& fetches);
   void announce();
   void end_term(const Error& why);
   void step_down(const Error& why, int64_t pause_ms);
-  void heard_of_primary(const wire::Welcome& there, const std::string& url);
-  void step_down_for_other(const Error& why);
   void finish_step_down();
-  void pass_lease(const LeasePeer& to);
+  void pass_lease(const LeasePeer& to, const std::string& trouble);
+  void note_beginning_soon();
 
-  // What the jobs of `term` run. Any thread.
-  PrimaryActivation activation(const std::shared_ptr<PrimaryTerm>& term);
-  LeaseHandoff handoff(const std::shared_ptr<PrimaryTerm>& term, const std::string& trouble = "");
+  // These run in jobs.
+  Status activate(PrimaryTerm& term);
+  Status activate_resumed(PrimaryTerm& term, const std::map<std::string, Positions>& fetches);
+  Status wait_for_majority(PrimaryTerm& term, const Roster& roster);
+  Status take_writes(PrimaryTerm& term);
+  Status wait_until_applied(PrimaryTerm& term);
+  // Calls DatabaseRoles::align() until it succeeds, `max_ms` have passed, or a term begins or ends. The thread that
+  // starts the node may call it too, while there is no job yet.
+  Status reconcile_for(int64_t max_ms);
 
   // The order matters for their end: the jobs end first, and the term and the replica end before the lease.
   const RoleParts parts_;
@@ -148,9 +177,8 @@ class RoleMachine final : private LeaseListener {
   RoleState state_{parts_};
   PrimaryTracker tracker_{parts_, settings_, state_, lease_};
   Election election_{parts_, state_, lease_, fitness_};
-  PeerEvents peers_;
-  StoreOutage outage_;
-  StaticReturn return_;
+  StoreOutage outage_{parts_, *this};
+  StaticReturn return_{parts_, *this};
   std::unique_ptr<Timer> ticker_;
   std::unique_ptr<Timer> expiry_;
 
@@ -165,7 +193,8 @@ class RoleMachine final : private LeaseListener {
   bool is_promoted_ = false;      // and not only configured as the primary
   Roster former_roster_;          // of an elected lease, if the lease is static since this start
 
-  RoleJobs jobs_{parts_, settings_, state_};
+  std::atomic<bool> is_reconciling_{false};
+  WorkerPool jobs_{parts_.env.runtime, "roles", 1};
 };
 
 }  // namespace litefs

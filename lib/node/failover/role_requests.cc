@@ -16,7 +16,7 @@ namespace litefs {
 namespace {
 
 // How long a primary that is connected may take for a handoff: when asked, and before it is passed over by force.
-constexpr int64_t kAskedMaxMs = 4 * LeaseHandoff::kMaxMs;
+constexpr int64_t kAskedMaxMs = 4 * RoleMachine::kHandoffMaxMs;
 constexpr int64_t kForcedMaxMs = 2000;
 // From a handoff until the lease is here, or the successor has announced itself.
 constexpr int64_t kPassMaxMs = 10'000;
@@ -464,7 +464,7 @@ Result<std::string> RoleRequests::carry_out(const std::string& action) {
 // As a job, so that no handoff has the proxy's gate meanwhile.
 Status RoleRequests::stop_application() {
   return wait_for([this](const LeaseDone& done) {
-    machine_.jobs().post([this, done] {
+    machine_.post_job([this, done] {
       const RequestPause pause(parts_.env.proxied_writes, parts_.env.log, "the application's stop",
                                RequestPause::kUsualMaxMs);
       done(machine_.standby().hold());

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "node/authority/lineage.h"
+#include "node/failover/role_machine.h"
 
 namespace litefs {
 namespace {
@@ -22,10 +23,9 @@ bool may_wait_at_start(const Options& options) {
 
 }  // namespace
 
-StaticReturn::StaticReturn(const RoleParts& parts, const Parts& machine, Calls calls)
+StaticReturn::StaticReturn(const RoleParts& parts, RoleMachine& machine)
     : parts_(parts),
       machine_(machine),
-      calls_(std::move(calls)),
       of_last_run_(parts.node.followers()),
       started_wall_ms_(parts.env.clock.wall_ms()),
       noted_(of_last_run_) {}
@@ -39,25 +39,25 @@ void StaticReturn::add_last_run(Evidence& evidence) const {
 void StaticReturn::begin(const std::string& why) {
   parts_.env.log.info("this node asks the others before it takes writes").kv("why", why);
   trouble_ = why;
-  delays_start_ = machine_.state.role() == NodeRole::kStarting;
-  if (delays_start_) machine_.lease.static_lease()->withhold();
+  delays_start_ = machine_.state().role() == NodeRole::kStarting;
+  if (delays_start_) machine_.lease().static_lease()->withhold();
   epoch_ = parts_.node.epoch();
   began_ms_ = parts_.threads.loop.now_ms();
-  machine_.tracker.lease_acquired();  // DATA/node names no successor
+  machine_.tracker().lease_acquired();  // DATA/node names no successor
   // Replicas that call are kept waiting, which tells where they are now.
   parts_.primary.end();
   parts_.primary.catch_up();
 }
 
 void StaticReturn::tick() {
-  const RoleState& state = machine_.state;
+  const RoleState& state = machine_.state();
   if (state.is_stopping()) return;
   if (trouble_.empty()) {
     if (state.role() != NodeRole::kCatchingUp) delays_start_ = false;
     return note_followers(0);
   }
   if (is_taking_) return;
-  if (state.holds_lease() || machine_.tracker.replica()->connected() ||
+  if (state.holds_lease() || machine_.tracker().replica()->connected() ||
       is_later_generation(parts_.node.epoch(), epoch_))
     return end();
   const int64_t round_ms = parts_.threads.loop.now_ms() - asked_ms_;
@@ -74,7 +74,7 @@ void StaticReturn::stop() {
 }
 
 void StaticReturn::note_followers(int64_t stopped_wall_ms) {
-  const NodeRole role = machine_.state.role();
+  const NodeRole role = machine_.state().role();
   if (role != NodeRole::kPrimary && role != NodeRole::kReplica) return;
   LastFollowers now{.stopped_wall_ms = stopped_wall_ms};
   if (role == NodeRole::kPrimary && may_wait_at_start(parts_.options)) {
@@ -88,7 +88,7 @@ void StaticReturn::note_followers(int64_t stopped_wall_ms) {
 
 void StaticReturn::ask() {
   std::set<std::string> urls;
-  for (const std::string& url : calls_.others()) urls.insert(url);
+  for (const std::string& url : machine_.other_nodes()) urls.insert(url);
   for (const LeasePeer& follower : (delays_start_ ? of_last_run_ : noted_).peers) urls.insert(follower.url);
   // A node that calls as a replica has not been promoted. It is still asked, but a firewall may keep the question out.
   for (const std::string& caller : parts_.server.waiting_urls())
@@ -99,7 +99,7 @@ void StaticReturn::ask() {
 }
 
 void StaticReturn::judge(const std::vector<Witness>& peers) {
-  Evidence evidence = parts_.own_evidence(Occasion::kStart, machine_.lease.self().url);
+  Evidence evidence = parts_.own_evidence(Occasion::kStart, machine_.lease().self().url);
   evidence.peers = peers;
   if (delays_start_) {
     add_last_run(evidence);
@@ -114,8 +114,8 @@ void StaticReturn::judge(const std::vector<Witness>& peers) {
   trouble_ = decision.reason;
   if (decision.verb != Decision::Verb::kFollow) return;
   parts_.env.log.info("another node has been made the primary").kv("why", decision.reason);
-  machine_.tracker.note_holder(decision.leader.url, epoch_);
-  machine_.tracker.follow(decision.leader, decision.epoch);
+  machine_.tracker().note_holder(decision.leader.url, epoch_);
+  machine_.tracker().follow(decision.leader, decision.epoch);
   end();
 }
 
@@ -129,12 +129,12 @@ void StaticReturn::take_lease(const Evidence& evidence, const Decision& decision
   }
   is_taking_ = true;
   const std::string doubt = evidence.has_waited ? decision.reason : "";
-  machine_.lease.static_lease()->take_back(Epoch{seen.value + 1}, [this, ahead, doubt](const Status& taken) {
+  machine_.lease().static_lease()->take_back(Epoch{seen.value + 1}, [this, ahead, doubt](const Status& taken) {
     is_taking_ = false;
     trouble_ = taken.ok() ? "" : "this node cannot take its lease back: " + taken.error().message();
     if (!taken.ok()) return;
     if (!doubt.empty()) parts_.env.log.warning("lease.replica-wait is over, and this node leads").kv("why", doubt);
-    calls_.leads(ahead);
+    machine_.set_nodes_ahead(ahead);
   });
 }
 
@@ -142,7 +142,7 @@ void StaticReturn::take_lease(const Evidence& evidence, const Decision& decision
 void StaticReturn::end() {
   trouble_.clear();
   inquiry_.reset();
-  if (machine_.state.holds_lease()) return;
+  if (machine_.state().holds_lease()) return;
   parts_.primary.end();
   parts_.server.admit_waiting();
 }

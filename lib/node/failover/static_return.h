@@ -8,34 +8,21 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "node/authority/decide.h"
 #include "node/cluster/other_nodes.h"
-#include "node/failover/lease_client.h"
-#include "node/failover/primary_tracker.h"
-#include "node/failover/role_state.h"
+#include "node/failover/role_parts.h"
 
 namespace litefs {
 
+class RoleMachine;
+
 class StaticReturn {
  public:
-  // All outlive this.
-  struct Parts {
-    const RoleState& state;
-    const LeaseClient& lease;
-    PrimaryTracker& tracker;
-  };
-  struct Calls {
-    std::function<std::vector<std::string>()> others;
-    // The node is about to get the lease. The nodes at these URLs have transactions that it has lost.
-    std::function<void(const std::vector<std::string>& ahead)> leads;
-  };
-
-  StaticReturn(const RoleParts& parts, const Parts& machine, Calls calls);
+  StaticReturn(const RoleParts& parts, RoleMachine& machine);
 
   // What decide() needs to know of the last run. Any thread.
   void add_last_run(Evidence& evidence) const;
@@ -59,8 +46,7 @@ class StaticReturn {
   void end();
 
   const RoleParts& parts_;
-  const Parts machine_;
-  const Calls calls_;
+  RoleMachine& machine_;
   const LastFollowers of_last_run_;
   const int64_t started_wall_ms_;
   LastFollowers noted_;

@@ -6,6 +6,7 @@
 
 #include "config/primary_alone.h"
 #include "node/authority/outage.h"
+#include "node/failover/role_machine.h"
 
 namespace litefs {
 namespace {
@@ -31,7 +32,7 @@ Status StoreOutage::open() {
 
 void StoreOutage::tick() {
   if (!is_in_bucket_) return;
-  const RoleState& state = machine_.state;
+  const RoleState& state = machine_.state();
   const bool is_silent = is_store_silent();
   if (!is_silent) refusal_.clear();
   if (!is_silent) is_resumption_refused_ = false;
@@ -56,13 +57,15 @@ void StoreOutage::tick() {
   note_whether_joining();
 }
 
+bool StoreOutage::is_store_away() const { return is_in_bucket_ && machine_.lease().backend().is_away(); }
+
 // A renewal is sent when two thirds of the TTL are left. So half of it is left to ask the voters.
 bool StoreOutage::is_store_silent() const {
-  return machine_.lease.backend().silent_ms() >= ttl_ms_ / 6 || is_store_away();
+  return machine_.lease().backend().silent_ms() >= ttl_ms_ / 6 || is_store_away();
 }
 
 void StoreOutage::note_pledge(bool is_silent) {
-  const RoleState& state = machine_.state;
+  const RoleState& state = machine_.state();
   if (state.role() == NodeRole::kPrimary && state.keeper() && !is_resumed_ &&
       (is_silent || now_ms() >= pledge_at_ms_)) {
     const Roster& roster = state.keeper()->roster();
@@ -72,7 +75,7 @@ void StoreOutage::note_pledge(bool is_silent) {
   }
   if (!last_holder_.may_have_pledge() || !last_holder_.get().pledge.empty() || now_ms() < store_at_ms_) return;
   store_at_ms_ = now_ms() + kStoreAgainMs;
-  machine_.jobs.post([this] { store_last_holder(); });
+  machine_.post_job([this] { store_last_holder(); });
 }
 
 bool StoreOutage::allows_note(const Roster& next) {
@@ -93,14 +96,14 @@ void StoreOutage::note_resumable(Epoch epoch, const LeaseDone& done) {
   if (!is_in_bucket_ || epoch < parts_.node.epoch()) return parts_.threads.loop.post([done] { done({}); });
   remember([&](LastHolder& last) { last.resumable = std::max(last.resumable, epoch); });
   if (last_holder_.stored_resumable() >= epoch) return answer();
-  machine_.jobs.post([this, answer] {
+  machine_.post_job([this, answer] {
     store_last_holder();
     answer();
   });
 }
 
 bool StoreOutage::expects_resumption() const {
-  const Roster& roster = machine_.lease.roster();
+  const Roster& roster = machine_.lease().roster();
   return (was_holder() && !is_resumption_refused_) || (roster.stays_ms != 0 && roster.is_voter(parts_.node.node()));
 }
 
@@ -109,22 +112,25 @@ void StoreOutage::keep_hold(bool holds) {
 }
 
 void StoreOutage::note_hold() {
-  const RosterKeeper* const keeper = machine_.state.role() == NodeRole::kPrimary ? machine_.state.keeper() : nullptr;
+  const RosterKeeper* const keeper =
+      machine_.state().role() == NodeRole::kPrimary ? machine_.state().keeper() : nullptr;
   const bool is_noted = keeper && keeper->roster().holds_application == keeper->holds_application() &&
                         keeper->next_roster().holds_application == keeper->holds_application();
-  if (is_noted || machine_.lease.roster().primary != parts_.node.node())
+  if (is_noted || machine_.lease().roster().primary != parts_.node.node())
     remember([](LastHolder& last) { last.holds_application.reset(); });
 }
 
 void StoreOutage::note_whether_joining() {
   if (joins_until_ms_ == 0) joins_until_ms_ = now_ms() + kJoinMaxMs;
   const bool is_standby = parts_.options.candidate && parts_.options.takes_peers && wanted_stay_ms() != 0;
-  is_joining_ = is_standby && now_ms() < joins_until_ms_ && machine_.state.role() == NodeRole::kReplica &&
-                !machine_.lease.roster().is_voter(parts_.node.node());
-  if (is_joining_) machine_.lease.backend().hurry();
+  is_joining_ = is_standby && now_ms() < joins_until_ms_ && machine_.state().role() == NodeRole::kReplica &&
+                !machine_.lease().roster().is_voter(parts_.node.node());
+  if (is_joining_) machine_.lease().backend().hurry();
 }
 
-bool StoreOutage::has_standby() const { return runs_on_primary_alone(parts_.options) || machine_.standby.has_guards(); }
+bool StoreOutage::has_standby() const {
+  return runs_on_primary_alone(parts_.options) || machine_.standby().has_guards();
+}
 
 int64_t StoreOutage::wanted_stay_ms() const {
   const bool is_wanted = has_standby() || parts_.options.durability.has_standby_level();
@@ -139,8 +145,8 @@ bool StoreOutage::awaits(const Inquiry& inquiry) const {
 
 // Those that a successor may find. A resumed term has no keeper while it fetches.
 std::vector<const Roster*> StoreOutage::rosters() const {
-  const RosterKeeper* const keeper = machine_.state.keeper();
-  if (keeper == nullptr) return {&machine_.lease.roster()};
+  const RosterKeeper* const keeper = machine_.state().keeper();
+  if (keeper == nullptr) return {&machine_.lease().roster()};
   return {&keeper->roster(), &keeper->next_roster()};
 }
 
@@ -164,8 +170,8 @@ void StoreOutage::ask_voters() {
 }
 
 void StoreOutage::try_to_overstay(const std::vector<Witness>& voters, int64_t asked_ms) {
-  const PrimaryTerm& term = *machine_.state.term();
-  Evidence evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, machine_.settings.url)};
+  const PrimaryTerm& term = *machine_.state().term();
+  Evidence evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, machine_.settings().url)};
   evidence.self.answer->epoch = term.epoch();
   evidence.has_standby = has_standby();
   evidence.peers = voters;
@@ -183,10 +189,10 @@ void StoreOutage::try_to_overstay(const std::vector<Witness>& voters, int64_t as
 }
 
 void StoreOutage::overstay(int64_t until_ms, bool is_exclusive) {
-  PrimaryTerm& term = *machine_.state.term();
+  PrimaryTerm& term = *machine_.state().term();
   term.overstay(until_ms, is_exclusive);
-  machine_.lease.backend().overstay(term.writes_until_ms());
-  calls_.extended();
+  machine_.lease().backend().overstay(term.writes_until_ms());
+  machine_.take_deadline();
 }
 
 bool StoreOutage::was_holder() const {
@@ -201,68 +207,68 @@ bool StoreOutage::is_last_holder() const {
 }
 
 void StoreOutage::follow_last_primary() {
-  const Roster& roster = machine_.lease.roster();
+  const Roster& roster = machine_.lease().roster();
   const Roster::Node* const last = roster.find(roster.primary);
-  const bool is_another = last && last->peer.node != parts_.node.node() && last->peer.url != machine_.settings.url;
-  if (is_another && !last->peer.url.empty() && machine_.tracker.primary().url.empty())
-    machine_.tracker.follow(last->peer, roster.epoch);
+  const bool is_another = last && last->peer.node != parts_.node.node() && last->peer.url != machine_.settings().url;
+  if (is_another && !last->peer.url.empty() && machine_.tracker().primary().url.empty())
+    machine_.tracker().follow(last->peer, roster.epoch);
 }
 
 // This node's roster is outdated if it has been away since its own term.
 void StoreOutage::follow_leader(const std::vector<Witness>& nodes) {
   for (const Witness& node : nodes) {
-    if (node.answer && node.answer->epoch != Epoch() && node.url != machine_.tracker.primary().url)
-      calls_.heard_of_primary(*node.answer, node.url);
+    if (node.answer && node.answer->epoch != Epoch() && node.url != machine_.tracker().primary().url)
+      machine_.heard_of_primary(*node.answer, node.url);
   }
 }
 
 void StoreOutage::survey_nodes() {
-  if (!parts_.options.candidate || machine_.state.is_stopping()) return;
+  if (!parts_.options.candidate || machine_.state().is_stopping()) return;
   if (survey_ && !awaits(*survey_)) return try_to_resume(std::exchange(survey_, nullptr)->nodes());
   if (survey_ || now_ms() < resume_at_ms_) return;
   resume_at_ms_ = now_ms() + kResumeAgainMs;
   asked_ms_ = now_ms();
   if (last_holder_.get().pledge.empty()) return try_to_resume({});
   std::vector<std::string> urls;
-  for (const Roster::Node& node : machine_.lease.roster().nodes) {
+  for (const Roster::Node& node : machine_.lease().roster().nodes) {
     if (node.peer.node != parts_.node.node() && !node.peer.url.empty()) urls.push_back(node.peer.url);
   }
   wire::Hello question = question_of(parts_.node, wire::kKindResumption);
-  question.epoch = machine_.lease.roster().epoch;
+  question.epoch = machine_.lease().roster().epoch;
   survey_ = std::make_unique<Inquiry>(parts_.threads.loop, urls, question, [] {});
 }
 
 void StoreOutage::try_to_resume(const std::vector<Witness>& nodes) {
   follow_leader(nodes);
-  const int64_t stays_ms = machine_.lease.roster().stays_ms;
+  const int64_t stays_ms = machine_.lease().roster().stays_ms;
   // A promise shows in the evidence only when it is stored. And a primary that has left for its disk stays away.
-  if (machine_.tracker.is_promising() || (stays_ms != 0 && parts_.disk.trouble())) return;
+  if (machine_.tracker().is_promising() || (stays_ms != 0 && parts_.disk.trouble())) return;
   // Without the file nothing depends on the databases, of which there may be very many.
-  const std::string& url = machine_.settings.url;
+  const std::string& url = machine_.settings().url;
   Evidence evidence = was_holder() ? parts_.own_evidence(Occasion::kOutage, url)
                                    : Evidence{Occasion::kOutage, parts_.options, own_witness(parts_.node, url)};
   evidence.disk.was_last_holder = is_last_holder();
   evidence.disk.pledge = last_holder_.get().pledge;
   evidence.has_standby = has_standby();
-  evidence.lease.roster = machine_.lease.roster();
+  evidence.lease.roster = machine_.lease().roster();
   evidence.peers = nodes;
   const Decision decision = decide(evidence);
   refusal_ = decision.verb == Decision::Verb::kLead ? "" : decision.reason;
   is_resumption_refused_ = decision.awaits(Decision::Source::kLease);
   if (!refusal_.empty()) return;
   is_resumed_ = true;
-  calls_.resume(decision);
+  machine_.resume(decision);
   overstay(asked_ms_ + (stays_ms != 0 ? stays_ms : ttl_ms_), stays_ms != 0);
 }
 
 void StoreOutage::note_whether_past_lease() {
-  const RoleState& state = machine_.state;
+  const RoleState& state = machine_.state();
   const bool is_primary = state.role() == NodeRole::kPrimary && state.holds_lease();
   const bool is_past = is_primary && now_ms() >= state.term()->until_ms();
   if (is_primary) has_overstayed_ = is_past;
   if (std::exchange(is_past_lease_, is_past) || !is_past) return;
   parts_.env.log.warning("the store is away, and this primary goes on without its lease")
-      .kv("error", machine_.lease.backend().trouble());
+      .kv("error", machine_.lease().backend().trouble());
 }
 
 std::string StoreOutage::trouble() const {
@@ -284,7 +290,8 @@ void StoreOutage::observe(const LeaseState& state) {
   if (!is_anothers && (cluster == 0 || cluster == parts_.node.cluster())) return;
   remember([&](LastHolder& last) { last = {.resumable = state.epoch > last.resumable ? Epoch() : last.resumable}; });
   if (parts_.databases.keeps_capturing()) parts_.databases.set_epoch(Epoch());
-  if (is_resumed_) calls_.step_down(Error(ErrorCode::kReadOnly, "another node has held the lease meanwhile"));
+  if (is_resumed_)
+    machine_.step_down_for_other(Error(ErrorCode::kReadOnly, "another node has held the lease meanwhile"));
 }
 
 bool StoreOutage::lease_acquired(Epoch epoch) {
@@ -302,14 +309,14 @@ void StoreOutage::became_primary() {
   if (!parts_.options.durability.wants_copies())
     remember([&](LastHolder& last) { last.epoch = parts_.node.epochs().synced; });
   if (const std::optional<bool> holds = last_holder_.get().holds_application)
-    machine_.state.keeper()->set_holds_application(*holds);
+    machine_.state().keeper()->set_holds_application(*holds);
 }
 
 Status StoreOutage::hands_off() {
   Status may_pass;
   parts_.access.run([&] {
     if (is_store_away() && last_holder_.may_have_pledge()) {
-      may_pass = Error(ErrorCode::kUnavailable, "the lease cannot pass: " + machine_.lease.backend().trouble());
+      may_pass = Error(ErrorCode::kUnavailable, "the lease cannot pass: " + machine_.lease().backend().trouble());
     } else {
       remember([](LastHolder& last) { last.epoch = Epoch(); });
     }
@@ -330,7 +337,7 @@ void StoreOutage::remember(const std::function<void(LastHolder&)>& change) {
   change(last);
   if (last == former) return;
   last_holder_.set(last);
-  machine_.jobs.post([this] { store_last_holder(); });
+  machine_.post_job([this] { store_last_holder(); });
 }
 
 }  // namespace litefs

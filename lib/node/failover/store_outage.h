@@ -23,33 +23,15 @@
 #include "node/authority/decide.h"
 #include "node/cluster/other_nodes.h"
 #include "node/failover/last_holder_file.h"
-#include "node/failover/lease_client.h"
-#include "node/failover/primary_tracker.h"
-#include "node/failover/role_jobs.h"
-#include "node/failover/standby_server.h"
+#include "node/failover/role_parts.h"
 
 namespace litefs {
 
+class RoleMachine;
+
 class StoreOutage {
  public:
-  // All outlive this object's use.
-  struct Parts {
-    const RoleSettings& settings;
-    const RoleState& state;
-    LeaseClient& lease;
-    PrimaryTracker& tracker;
-    const StandbyServer& standby;
-    RoleJobs& jobs;
-  };
-  struct Calls {
-    std::function<void()> extended;               // the term has a later end
-    std::function<void(const Decision&)> resume;  // begins a term
-    std::function<void(const Error& why)> step_down;
-    std::function<void(const wire::Welcome&, const std::string& url)> heard_of_primary;
-  };
-
-  StoreOutage(const RoleParts& parts, const Parts& machine, Calls calls)
-      : parts_(parts), machine_(machine), calls_(std::move(calls)) {}
+  StoreOutage(const RoleParts& parts, RoleMachine& machine) : parts_(parts), machine_(machine) {}
   // Before the loop runs.
   Status open();
   // Several times a second.
@@ -60,7 +42,7 @@ class StoreOutage {
   // Answers whether the term so far was a resumed one.
   bool lease_acquired(Epoch epoch);
   void became_primary();
-  // Before the lease can pass to another node. kUnavailable: it cannot. By a job of RoleJobs.
+  // Before the lease can pass to another node. kUnavailable: it cannot. By a job of the machine.
   Status hands_off();
   // Whether the pledge lets the primary store `next` now. If the store answers, a pledge in the way is withdrawn.
   bool allows_note(const Roster& next);
@@ -71,10 +53,10 @@ class StoreOutage {
   // As LeaseEvidence has it.
   Epoch resumable() const { return last_holder_.get().resumable; }
   // Keeps an operator's stop or start of the application for this node's next terms, until the roster has it. It is
-  // on the disk before the next job of RoleJobs runs.
+  // on the disk before the next job of the machine runs.
   void keep_hold(bool holds);
 
-  bool is_store_away() const { return is_in_bucket_ && machine_.lease.backend().is_away(); }
+  bool is_store_away() const;
   // Whether this node is no primary, and cannot become one before the store is back. Any thread.
   bool refuses_writers() const { return refuses_writers_; }
   // Whether this is a new standby that the roster does not name yet, for a few seconds at most. Until it does, an
@@ -112,8 +94,7 @@ class StoreOutage {
   void remember(const std::function<void(LastHolder&)>& change);
 
   const RoleParts& parts_;
-  const Parts machine_;
-  const Calls calls_;
+  RoleMachine& machine_;
   const bool is_in_bucket_ = parts_.options.lease.is_in_bucket();
   const int64_t ttl_ms_ = parts_.options.lease.coordinator.ttl_ms;
   LastHolderFile last_holder_{parts_.env.files, parts_.options.data_dir, parts_.env.log};

@@ -7,7 +7,7 @@ namespace litefs {
 Forwarding::Forwarding(const RoleParts& parts, RoleMachine& roles)
     : parts_(parts),
       roles_(roles),
-      keepers_context_{parts, [&roles] { roles.align_soon(); }, share_},
+      keepers_context_{parts, [&roles] { roles.reconcile_soon(); }, share_},
       forwarders_context_{.parts = parts,
                           .send =
                               [this](std::vector<wire::Turn> frames) {

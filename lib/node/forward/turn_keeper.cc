@@ -211,7 +211,7 @@ Status TurnKeeper::take_lock(const Asker& asker) {
                  std::string("on the primary it is ") + database_state_name(database->state()));
   }
   const Status lent = parts_.databases.lend(database, epoch_);
-  if (!lent.ok() && parts_.databases.is_due()) context_.align_soon();
+  if (!lent.ok() && parts_.databases.is_due()) context_.reconcile_soon();
   TRY(lent);
   database_ = std::move(database);
   taken_ = now();
@@ -233,7 +233,7 @@ void TurnKeeper::give_lock_back() {
   CHECK(!turn_);  // else a replica and this node's applications would both write
   if (!database_) return;
   parts_.databases.take_back(std::exchange(database_, nullptr));
-  if (parts_.databases.is_due()) context_.align_soon();
+  if (parts_.databases.is_due()) context_.reconcile_soon();
   context_.share.add(name_, std::chrono::duration_cast<milliseconds>(now() - taken_).count(),
                      parts_.env.clock.monotonic_ns() / 1'000'000);
   fairness_.lock_given_back(!local_writers_.empty(), now());

@@ -38,7 +38,7 @@ class TurnKeeper {
   using Done = std::function<void(const Status&)>;
   struct Context {
     RoleParts parts;
-    std::function<void()> align_soon;
+    std::function<void()> reconcile_soon;
     LockShare& share;
   };
 

@@ -40,7 +40,7 @@ class PrimaryRole final : public PrimarySource {
     virtual Status check_replica(const NodeIdentity& replica,
                                  const std::map<std::string, wire::DatabaseHeld>& held) = 0;
     virtual void handoff_wanted(NodeId replica) = 0;
-    virtual std::optional<int64_t> lag_ms() = 0;
+    virtual std::optional<int64_t> lag_to_tell_ms() = 0;
     virtual void higher_epoch_seen(Epoch epoch, NodeId seen_by) = 0;
     // One has come, has gone, or is synced.
     virtual void followers_changed() = 0;
@@ -96,7 +96,7 @@ class PrimaryRole final : public PrimarySource {
   }
   Result<NodeIdentity> feeds_as(const NodeIdentity& replica) override { return owner_->feeds_as(replica); }
   void handoff_wanted(NodeId replica) override { owner_->handoff_wanted(replica); }
-  std::optional<int64_t> lag_ms() override { return owner_->lag_ms(); }
+  std::optional<int64_t> lag_ms() override { return owner_->lag_to_tell_ms(); }
   void turn(const NodeIdentity& replica, wire::Turn&& said) override {
     if (options_.turn) options_.turn(replica, std::move(said));
   }
