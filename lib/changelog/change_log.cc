@@ -21,8 +21,6 @@ constexpr uint64_t kWriteBehindBytes = 4u << 20;
 constexpr uint64_t kSmallSyncBytesMax = 32u << 10;
 constexpr uint64_t kSmallSyncsMin = 64;
 
-// It has over 30 functions: a third of them is ChangeLog's interface, and the others are the steps of an append, a cut
-// and an opening, which share the last segment's file.
 class SegmentedChangeLog final : public ChangeLog {
  public:
   SegmentedChangeLog(FileSystem& files, const std::string& directory, const ChangeLogOptions& options)

@@ -16,7 +16,6 @@
 
 namespace litefs {
 
-// It has over 30 functions, as each call of SQLite that matters is one.
 class LocalGate final : public OwnerGate {
  public:
   // Whose connections the gate serves. Those of this process tell of each commit; the files of clients are watched.

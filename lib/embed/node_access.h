@@ -44,7 +44,6 @@ namespace litefs {
 
 inline constexpr const char* kBackupMayLackText = "the backup may lack the last commits";
 
-// It has over 30 functions: it is the facade of the C interface, with one for each of its calls.
 class NodeAccess final : private NodeListener {
  public:
   static constexpr std::chrono::milliseconds kOwnerMax{30'000};

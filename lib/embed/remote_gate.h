@@ -15,7 +15,6 @@
 
 namespace litefs {
 
-// It has over 30 functions, as each call of SQLite that matters is one.
 class RemoteGate final : public OwnerGate {
  public:
   // `root`: DATA/db. `index_users`: how many connections of this process have -shm mapped; some since before this

@@ -61,8 +61,6 @@ class SenderOwner {
   virtual void turn_done() = 0;
 };
 
-// It has over 30 functions and 25 fields: a database on its way to one replica is a state machine whose steps are
-// functions.
 class DatabaseSender {
  public:
   static constexpr size_t kReadBytes = 256u << 10;

@@ -33,7 +33,6 @@ struct ReplicaLag {
 
 wire::Hello hello_of(const NodeIdentity& self);
 
-// It has over 30 functions, as each message of the protocol has its own.
 class ReplicaSession {
  public:
   class Owner {

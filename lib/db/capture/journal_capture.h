@@ -30,8 +30,6 @@ struct FileChanges {
   FilePages source(OpenFiles& files) const { return {files, journal ? &*journal : nullptr, pages.page_size}; }
 };
 
-// It has over 30 functions: a journal ends in four ways, each of which SQLite begins and completes by calls of its own,
-// and what those have told is asked for by the captures of the WAL and by a start.
 class JournalCapture {
  public:
   JournalCapture(CommittedState& state, OpenFiles& files, SuperJournal& super, TransactionRecorder& recorder)

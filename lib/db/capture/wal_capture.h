@@ -15,7 +15,6 @@
 
 namespace litefs {
 
-// It has over 30 functions: a WAL is drained for writers, readers, checkpoints and a start, each with other patience.
 class WalCapture {
  public:
   WalCapture(CommittedState& state, OpenFiles& files, WalIndexUse& index, TransactionRecorder& recorder,

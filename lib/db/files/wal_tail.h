@@ -30,8 +30,6 @@
 
 namespace litefs {
 
-// It has over 30 functions: a WAL is followed by its wal-index or by its chain of checksums, and the capture, the
-// copies for replicas and a start each ask for what only this class has mapped.
 class WalTail {
  public:
   // One committed transaction: its pages ascending, each with its last frame. The bytes of small transactions

@@ -32,7 +32,6 @@
 
 namespace litefs {
 
-// It has over 30 functions, as all parts of a database reach its log, its page sums and its control file through it.
 class CommittedState {
  public:
   CommittedState(const DatabaseEnvironment& environment, const std::string& name);

@@ -95,7 +95,6 @@ struct PlainFiles {
   std::atomic<bool> has_told_of_places{false};
 };
 
-// It has many fields, as it lists what the node offers, and has no behaviour of its own.
 struct DatabaseEnvironment {
   FileSystem& files;
   Clock& clock;

@@ -106,8 +106,8 @@ std::unique_ptr<Dial> dial_port(UvLoop& loop, const std::string& address, int64_
 std::unique_ptr<Dial> dial_path(UvLoop& loop, const std::string& path, int64_t deadline_ms,
                                 EventLoop::OnConnected done);
 
-// A socket's handle, queue and callbacks. Freed in its close callback. It has over 25 fields, as libuv's requests and
-// all that their callbacks read must live exactly as long as the handle.
+// A socket's handle, queue and callbacks. Freed in its close callback. libuv's requests, and all that their
+// callbacks read, must live exactly as long as the handle.
 class UvSocket {
  public:
   enum class Kind { kTcp, kPipe };

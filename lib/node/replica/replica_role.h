@@ -53,7 +53,6 @@ struct ReplicaRoleOptions {
 // Syncs the logs, and stores that this node has all that the primary of `epoch` began with. Writes to the disk.
 Status note_synced(Store& store, NodeFile& node, Epoch epoch);
 
-// It has over 30 functions, as it is the sink of a session, and all that failover and status see of a replica.
 class ReplicaRole final : public ReplicaSink {
  public:
   ReplicaRole(Store& store, NodeFile& node, const NodeThreads& threads, Clock& clock, Random& random, const Log& log,
