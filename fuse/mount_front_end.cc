@@ -10,6 +10,7 @@
 
 #include "env/capabilities.h"
 #include "fuse/databases/database_hooks.h"
+#include "fuse/databases/mount_sharing.h"
 #include "fuse/fs/mount.h"
 #include "fuse/kernel/mount_point.h"
 #include "fuse/mount_checks.h"
@@ -94,6 +95,9 @@ class MountFrontEnd final : public DaemonFrontEnd {
   MountFrontEnd(const Options& options, Log log) : options_(options), log_(std::move(log)) {}
   ~MountFrontEnd() override;
 
+  Sharing sharing(const Options& options, FileSystem& /*files*/, ApplicationTracer& /*tracer*/) const override {
+    return mount_sharing(options.fuse_uid, options.fuse_gid);
+  }
   Result<std::chrono::milliseconds> prepare(FileSystem& files) override;
   Status start(Node& node, const std::function<void()>& failed) override;
   const char* failure() const override { return failure_; }

@@ -4,6 +4,7 @@ program_sources += files(
   'database_hooks.cc',
   'database_names.cc',
   'database_writes.cc',
+  'mount_sharing.cc',
   'open_admission.cc',
   'refusal_log.cc',
   'virtual_files.cc',

@@ -3,27 +3,17 @@
 #include "db/apply/page_repair.h"
 #include "db/capture/group_commit.h"
 #include "db/capture/spill_reader.h"
+#include "db/lifecycle/database_parts.h"
+#include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/lifecycle.h"
 #include "db/lifecycle/log_repair.h"
-#include "db/lifecycle/mount_sharing.h"
-#include "db/lifecycle/plain_sharing.h"
-#include "db/lifecycle/vfs_sharing.h"
 
 namespace litefs {
-namespace {
-
-std::unique_ptr<FileSharing> make_sharing(DatabaseParts& parts) {
-  if (parts.state.env.sharing.front_end == SharingTraits::kPlain) return std::make_unique<PlainSharing>(parts);
-  if (parts.state.env.sharing.front_end == SharingTraits::kMount) return std::make_unique<MountSharing>(parts);
-  return std::make_unique<VfsSharing>(parts);
-}
-
-}  // namespace
 
 Database::Database(const DatabaseEnvironment& environment, const std::string& name)
     : parts_(new DatabaseParts{.state{environment, name}}),
       state_(parts_->state),
-      sharing_(make_sharing(*parts_)),
+      sharing_(environment.sharing.make(*parts_)),
       lifecycle_(std::make_unique<Lifecycle>(*parts_, *sharing_)) {}
 
 Database::~Database() = default;
@@ -112,7 +102,6 @@ WriterLoan& Database::loan() { return parts_->loan; }
 Proposals Database::proposals() { return {state_, parts_->files, parts_->applier}; }
 Removal& Database::removal() { return parts_->removal; }
 Adoption& Database::adoption() { return parts_->adoption; }
-Checkpointer& Database::checkpointer() { return parts_->checkpointer; }
 PageRepair Database::page_repair() { return {state_, parts_->files, parts_->wal, parts_->foreign, parts_->pages}; }
 GroupMember Database::group_member() {
   return {state_, parts_->files, parts_->super, parts_->recorder, parts_->journal};

@@ -27,7 +27,6 @@ namespace litefs {
 
 class Adoption;
 class CaptureGate;
-class Checkpointer;
 class CommittedState;
 class Divergence;
 class FileSharing;
@@ -124,7 +123,6 @@ class Database {
   Proposals proposals();
   Removal& removal();
   Adoption& adoption();
-  Checkpointer& checkpointer();
   PageRepair page_repair();
   GroupMember group_member();
 

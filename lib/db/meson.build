@@ -10,7 +10,6 @@ subdir('state')
 subdir('files')
 subdir('capture')
 subdir('apply')
-subdir('plain')
 subdir('lifecycle')
 subdir('kept')
 

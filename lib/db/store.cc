@@ -106,10 +106,7 @@ Status Store::find_files(const std::string& directory, bool is_first, std::set<s
   return {};
 }
 
-const FileChoice& Store::choice() const {
-  static const FileChoice kAll;
-  return env_.plain ? env_.plain->choice : kAll;
-}
+const FileChoice& Store::choice() const { return env_.sharing.choice; }
 
 void Store::leave_alone(const std::string& name, const char* why) {
   if (env_.sharing.finds_databases) return;  // ordinary files lie beside the databases

@@ -2,6 +2,7 @@
 
 #include "db/capture/wal_capture.h"
 #include "embed/cancellation.h"
+#include "embed/vfs_sharing.h"
 #include "env/process.h"
 #include "node/database_catalog.h"
 #include "node/primary/tail_poller.h"
@@ -26,6 +27,7 @@ Result<std::unique_ptr<EmbeddedNode>> EmbeddedNode::open(const Options& options,
   auto self = std::unique_ptr<EmbeddedNode>(new EmbeddedNode(listener, context.files, options.data_dir + "/db"));
   NodeEnvironment environment{self->files_, *self->clock_, *self->random_, system_runtime(), log, context.metrics};
   environment.witness = context.witness;
+  environment.sharing = [](const Options&) { return vfs_sharing(); };
   NodeServices::Settings settings{.importer = context.importer, .has_log = context.has_log};
   settings.run_operation = context.run_operation;
   if (cancel_in_use()) settings.is_cancelled = is_wait_cancelled;

@@ -45,7 +45,7 @@ inline constexpr DataEntry kDataEntries[] = {
     {"meta", DataEntry::kState, "lib/db/state/paths.h",
      "a folder for each database. Its folder `lost` has kept copies"},
     {"changed-files", DataEntry::kState, "lib/node/incidents/changed_files.h", "text: files that their owner changed"},
-    {"other-engines", DataEntry::kState, "lib/db/plain/other_engines.h",
+    {"other-engines", DataEntry::kState, "lib/serve/database/other_engines.h",
      "an empty file for each database that a program has used without SQLite's locks"},
     {"changes", DataEntry::kState, "lib/changes/feed_directory.h",
      "a folder for each feed: its state, copy and row log"},

@@ -180,7 +180,7 @@ uint64_t Housekeeper::room_for_log(const DatabaseInfo& info) {
 }
 
 void Housekeeper::trim_log(Database& database) {
-  // The log of a plain file that is lent to its connections grows while it is fenced (db/plain/lent_file.h).
+  // The log of a plain file that is lent to its connections grows while it is fenced (serve/database/lent_file.h).
   const bool is_fenced = options_.program.serve.is_on && database.state() == DatabaseState::kFenced;
   if (database.state() != DatabaseState::kReady && !is_fenced) return;
   const Retention kept = retention();

@@ -7,7 +7,6 @@
 #include "db/files/retired_files.h"
 #include "db/kept/deleted_states.h"
 #include "db/lifecycle/lifecycle.h"
-#include "db/plain/parking.h"
 #include "env/data_layout.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
@@ -129,7 +128,7 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
   environment.metrics = &env.metrics;
   environment.dead_mounts = &dead_mounts;
   environment.run_later = [&jobs](std::function<void()> job) { jobs->post(std::move(job)); };
-  if (!options.fuse_dir.empty()) environment.sharing = {SharingTraits::kMount};
+  environment.sharing = env.sharing(options);
   environment.shares_directory = {.now = options.fuse_dir.empty(), .until_this_start = was_served};
   environment.deleted = std::make_shared<DeletedStates>(env.files, env.clock, env.log, options.data_dir);
   environment.retired = std::make_shared<RetiredFiles>();
@@ -137,23 +136,8 @@ DatabaseEnvironment database_environment(const NodeEnvironment& env, const Optio
     MutexLock lock(*mutex);
     return raise_lost_format(files, dir);
   };
-  if (const ServeOptions& serve = options.program.serve; serve.is_on) {
-    environment.sharing = {SharingTraits::kPlain};
-    environment.plain = std::make_shared<PlainFiles>();
-    environment.plain->switches_to_wal = serve.switches_to_wal;
-    environment.plain->wal_bytes_max = serve.wal_bytes_max;
-    environment.plain->choice = serve.choice;
-    environment.plain->bars_writers = [all = options.durability](const std::string& name) {
-      return all.refuses_unguarded && all.of(name).waits();
-    };
-    environment.plain->hold_transactions = env.hold_transactions;
-    environment.plain->is_foreign_directory = !serve.dir.empty();
-    environment.plain->parking_places = parked_databases_max(env.files);
-  }
   environment.has_backup = env.backup != nullptr;
   environment.is_root = runs_as_root();
-  environment.replica_uid = options.fuse_uid;
-  environment.replica_gid = options.fuse_gid;
   environment.has_clients = [&live] { return live.load(); };
   return environment;
 }

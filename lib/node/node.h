@@ -72,9 +72,9 @@ class Node {
   ~Node();
 
   // Fences and recovers every database. One that processes from before the start still have open is tried again in the
-  // background. `live`: the process that ran the node has died, and other processes go on using the files
-  // (VfsSharing::take_over). Then nothing is fenced as long as the node lives; a database that cannot be
-  // taken over has the state kFenced, says what it needs, and is tried again.
+  // background. `live`: the process that ran the node has died, and other processes go on using the files.
+  // Then nothing is fenced as long as the node lives; a database that cannot be taken over has the state kFenced,
+  // says what it needs, and is tried again.
   Status open_databases(bool live = false);
   // Starts databases that only a mount that has just gone may have kept from it: the kernel closes its files a moment
   // later, and tells nobody. Ends after a second, or when all that is left is open in processes. Before serve().

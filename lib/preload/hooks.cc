@@ -345,8 +345,8 @@ bool follows_parts(int fd, const iovec* parts, int count) {
   return parts && count > 0 && (in_transaction(fd) || is_asking_wal(fd));
 }
 
-// The process may use its connection at once, so the node has to know first (db/plain/overwritten_file.h). The close
-// drops the process's locks on the file, as that of the program's own descriptor will.
+// The process may use its connection at once, so the node has to know first (serve/database/overwritten_file.h). The
+// close drops the process's locks on the file, as that of the program's own descriptor will.
 __attribute__((noinline)) void tell_node_of_emptying(const char* path) {
   if (PathText index;
       !has_any_index() || syscall(SYS_faccessat, AT_FDCWD, index.add(path).add("-shm").text(), F_OK) != 0)

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "db/plain/checkpointer.h"
 #include "db/store.h"
 #include "env/write_watch.h"
+#include "serve/database/plain_sharing.h"
 
 namespace litefs {
 namespace {
@@ -92,7 +92,7 @@ std::optional<Runtime::TimePoint> CheckpointScheduler::step(const std::string& n
   const bool is_checkpointed = database->captures() && !node_.is_stopping();
   const bool is_brake = checkpoints_ != nullptr;
   if (!is_checkpointed && !is_brake) return std::nullopt;  // a brake still has to be released
-  Checkpointer& checkpointer = database->checkpointer();
+  Checkpointer& checkpointer = PlainSharing::of(*database).checkpointer();
   const Result<Checkpointer::Pause> stepped = is_brake ? checkpointer.step_brake(is_checkpointed) : checkpointer.step();
   if (!stepped.ok()) {
     repeats_

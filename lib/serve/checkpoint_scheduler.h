@@ -1,5 +1,5 @@
-// A thread that steps the checkpointers of a primary's plain files (db/plain/checkpointer.h), or their brakes
-// (db/plain/wal_brake.h). The brakes need their own thread, as a checkpoint waits for the disk.
+// A thread that steps the checkpointers of a primary's plain files (serve/database/checkpointer.h), or their brakes
+// (serve/database/wal_brake.h). The brakes need their own thread, as a checkpoint waits for the disk.
 //
 // It visits a database from its first commit until its WAL is empty again, so idle databases cost nothing.
 // Thread rule: any thread.

@@ -5,9 +5,6 @@
 
 #include "base/error_cause.h"
 #include "db/apply/writer_loan.h"
-#include "db/lifecycle/file_sharing.h"
-#include "db/plain/checkpointer.h"
-#include "db/plain/lent_file.h"
 #include "env/data_layout.h"
 #include "env/process.h"
 #include "node/failover/role_requests.h"
@@ -15,6 +12,8 @@
 #include "node/output_gate.h"
 #include "node/primary/tail_poller.h"
 #include "node/run_ahead_limit.h"
+#include "serve/database/lent_file.h"
+#include "serve/database/plain_sharing.h"
 
 namespace litefs {
 namespace {
@@ -309,11 +308,12 @@ void CommitServer::finish_close(const Call& call, const std::string& name) {
   if (!database || !has_open(call, name)) return send_answer(*call, {});
   const Result<FileInfo> file = env_.files.info(database->paths().database());
   const bool is_emptied = file.ok() && file.value().size_bytes == 0;
-  if (is_emptied ? database->is_replica() : !is_starting() && database->checkpointer().has_connections())
+  if (is_emptied ? database->is_replica()
+                 : !is_starting() && PlainSharing::of(*database).checkpointer().has_connections())
     return send_answer(*call, {});
   workers_->post([this, call, database, is_starting, until = env_.runtime.now() + kLockTakenMax] {
     while (is_starting() && env_.runtime.now() < until) env_.runtime.sleep_for(kLoanLookEvery);
-    static_cast<void>(database->sharing().finish_close().ok());
+    static_cast<void>(PlainSharing::of(*database).finish_close().ok());
     send_answer(*call, {});
   });
 }
@@ -335,7 +335,7 @@ bool CommitServer::would_lend(const std::string& name, const CommitRequest& ques
   // SQLite leaves WAL mode only without other connections, and the library sees only those that have it too.
   const bool sees_others = question.kind == CommitRequest::Kind::kMayLeaveWal && question.offset_bytes == 0;
   const std::shared_ptr<Database> database = sees_others ? node_.store().find(name) : nullptr;
-  return !database || !database->checkpointer().has_connections();
+  return !database || !PlainSharing::of(*database).checkpointer().has_connections();
 }
 
 Status CommitServer::lend_file(const Call& call, const std::string& name) {
@@ -347,7 +347,7 @@ Status CommitServer::lend_file(const Call& call, const std::string& name) {
   const std::shared_ptr<Database> database = node_.store().find(name);
   if (!database) return Error(ErrorCode::kNotFound, "the node does not know the database yet");
   workers_->post([this, call, database] {
-    const Status lent = database->sharing().lend_file([call] { return call->is_abandoned(); });
+    const Status lent = PlainSharing::of(*database).lend_file([call] { return call->is_abandoned(); });
     // Other connections are in the way on plain SQLite too.
     if (!lent.ok() && lent.error().code() == ErrorCode::kBusy) {
       env_.log.debug("the file is not lent").kv("database", database->name()).error(lent.error());

@@ -3,12 +3,11 @@
 #include <sys/stat.h>
 
 #include "db/files/companion_owners.h"
-#include "db/lifecycle/file_sharing.h"
-#include "db/plain/checkpointer.h"
 #include "env/data_layout.h"
 #include "env/process.h"
 #include "node/database_catalog.h"
 #include "node/primary/tail_poller.h"
+#include "serve/database/plain_sharing.h"
 
 namespace litefs {
 namespace {
@@ -105,7 +104,8 @@ void PlainFrontEnd::schedule_steps(const std::string& name) {
 
 void PlainFrontEnd::checkpoint_if_closed(const std::string& name) {
   const std::shared_ptr<Database> database = node_.store().find(name);
-  if (!database || !database->captures() || node_.is_stopping() || !database->checkpointer().block_opens_after_close())
+  if (!database || !database->captures() || node_.is_stopping() ||
+      !PlainSharing::of(*database).checkpointer().block_opens_after_close())
     return;
   checkpoints_.schedule_now(name);
   brakes_.schedule(name);  // unblocks the opens if the checkpoint takes too long

@@ -6,11 +6,11 @@
 #include <utility>
 
 #include "db/files/new_database.h"
-#include "db/plain/other_engines.h"
 #include "db/state/set_aside.h"
 #include "db/store.h"
 #include "env/data_layout.h"
 #include "node/status/node_role.h"
+#include "serve/database/other_engines.h"
 #include "sqlite/file_name.h"
 
 namespace litefs {
@@ -223,7 +223,7 @@ void TreeWatcher::take(const TreeEvent& event, std::set<std::string>& names) {
   }
 }
 
-// The directory NAME.lock may be gone again before the node looks at the database (db/plain/other_engines.h).
+// The directory NAME.lock may be gone again before the node looks at the database (serve/database/other_engines.h).
 void TreeWatcher::take_lock_directory(const std::string& directory) {
   if (!directory.ends_with(kLockDirectorySuffix)) return;
   const std::string name = directory.substr(0, directory.size() - kLockDirectorySuffix.size());

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "db/database.h"
-#include "db/plain/checkpointer.h"
+#include "serve/database/plain_sharing.h"
 
 namespace litefs {
 namespace {
@@ -19,7 +19,8 @@ constexpr std::chrono::milliseconds kRefusalMax{15'000};
 
 void UnguardedHold::set(const std::shared_ptr<Database>& database, WriterHold wanted) {
   Held& held = held_[database->name()];
-  if (wanted != WriterHold::kRefuse && std::exchange(held.is_barred, false)) database->checkpointer().lower_bar();
+  if (wanted != WriterHold::kRefuse && std::exchange(held.is_barred, false))
+    PlainSharing::of(*database).checkpointer().lower_bar();
   if (wanted == WriterHold::kNone) {
     held_.erase(database->name());
     return;
@@ -28,7 +29,7 @@ void UnguardedHold::set(const std::shared_ptr<Database>& database, WriterHold wa
   if (wanted == WriterHold::kRefuse) {
     if (!std::exchange(held.is_barred, true)) held.ends = now + kRefusalMax;
     // A delayed writer may already have the write lock. The read locks then stay until SQLite has failed its commit.
-    if (database->checkpointer().raise_bar()) return held.read_locks.reset();
+    if (PlainSharing::of(*database).checkpointer().raise_bar()) return held.read_locks.reset();
   }
   if (const Status delayed = delay(*database, held, now); !delayed.ok())
     node_.environment().log.debug("cannot delay the writers").kv("database", database->name()).error(delayed.error());

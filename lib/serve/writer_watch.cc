@@ -5,12 +5,12 @@
 #include <future>
 #include <utility>
 
-#include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
 #include "node/database_catalog.h"
 #include "node/failover/role_requests.h"
 #include "node/status/node_role.h"
+#include "serve/database/plain_sharing.h"
 
 namespace litefs {
 namespace {
@@ -81,7 +81,7 @@ void WriterWatch::look_as_replica() {
   look_for_users();
   const std::shared_ptr<Database> database = node_.store().find(busy);
   const bool is_unseen = !users_.open.contains(root_ + busy) && database &&
-                         database->sharing().probe_use(true) != FileSharing::Use::kNoConnection;
+                         PlainSharing::of(*database).probe_use(true) != PlainSharing::Use::kNoConnection;
   if (is_unseen || users_.unhooked.contains(root_ + busy)) ask(busy);
 }
 
@@ -105,7 +105,8 @@ std::string WriterWatch::find_busy_database() {
     if (database->name() == kArchiveName) continue;
     const std::string path = root_ + database->name();
     const bool may_be_written = users_.unhooked.contains(path) || !users_.open.contains(path);
-    if (database->sharing().probe_use(may_be_written) == FileSharing::Use::kTransactions) busy = database->name();
+    if (PlainSharing::of(*database).probe_use(may_be_written) == PlainSharing::Use::kTransactions)
+      busy = database->name();
   }
   return busy;
 }

@@ -46,7 +46,7 @@ Result<std::unique_ptr<NodeServices>> NodeServices::create(const NodeEnvironment
   NodeEnvironment secured{environment.files,   environment.clock,        environment.random, *services->runtime_, log,
                           environment.metrics, services->security_.get()};
   secured.before_demotion = environment.before_demotion;
-  secured.hold_transactions = environment.hold_transactions;
+  secured.sharing = environment.sharing;
   secured.witness = environment.witness;
   secured.keeper = environment.keeper;
   BootstrapSettings start{settings.predecessor_max, settings.is_cancelled};

@@ -9,7 +9,7 @@
 
 namespace litefs {
 
-// Turso's own index of a WAL, beside a database (db/plain/other_engines.h).
+// Turso's own index of a WAL, beside a database (serve/database/other_engines.h).
 inline constexpr std::string_view kTursoIndexSuffix = "-tshm";
 
 enum class FileKind { kDatabase, kJournal, kWal, kShm, kSuperJournal };

@@ -6,9 +6,10 @@
 #include <string>
 
 #include "db/lifecycle/lifecycle.h"
-#include "db/lifecycle/vfs_sharing.h"
 #include "db/state/control.h"
 #include "db/store.h"
+#include "embed/vfs_sharing.h"
+#include "fuse/databases/mount_sharing.h"
 #include "shell.h"
 #include "sqlite/header.h"
 
@@ -141,7 +142,7 @@ class TestNode : private DatabaseObserver, private LockProvider {
     environment.segment_bytes = outside_.segment_bytes;
     environment.run_later = run_later;
     environment.has_clients = [this] { return has_clients_; };
-    if (outside_.mounted) environment.sharing = {SharingTraits::kMount};
+    environment.sharing = outside_.mounted ? mount_sharing() : vfs_sharing();
     store_ = std::make_unique<Store>(environment);
     Status opened = store_->open();
     REQUIRE(opened.ok());

@@ -38,10 +38,10 @@ struct Owner {
     options.candidate = true;
     options.hostname = "here";
     options.listen = HostPort{"127.0.0.1", 0};
-    node = Node::create(
-               {*files, *clock, *random, system_runtime(), Log(std::make_shared<Sink>(), LogLevel::kError), metrics},
-               options)
-               .value();
+    const Log log(std::make_shared<Sink>(), LogLevel::kError);
+    NodeEnvironment environment{*files, *clock, *random, system_runtime(), log, metrics};
+    environment.sharing = [](const Options&) { return vfs_sharing(); };
+    node = Node::create(environment, options).value();
     node->set_front_end(&front_end);
   }
   std::unique_ptr<FileSystem> files = posix_file_system();

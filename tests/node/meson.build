@@ -2,7 +2,7 @@ test_node = executable('test_node',
   files('decide_test.cc', 'export_stream_test.cc', 'found_file_test.cc', 'identity_test.cc', 'live_open_test.cc',
     'poll_pace_test.cc', 'role_transitions_test.cc', 'status_test.cc', 'survey_test.cc', 'timeline_test.cc',
     'home_test.cc', 'relay_service_test.cc', 'turn_test.cc', 'voter_durability_test.cc'),
-  dependencies: [node_dep, sqlite_dep, test_main_dep], override_options: test_options,
+  dependencies: [node_dep, sharing_dep, sqlite_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args)
 test('node', test_node, timeout: test_seconds)
 if get_option('planted_bugs')

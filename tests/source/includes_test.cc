@@ -26,11 +26,12 @@ const std::vector<std::string> kRooms = {
 const std::map<std::string, std::vector<std::string>> kFolders = {
     {"env", {"", "net"}},
     {"config", {"", "litestream"}},
-    {"db", {"state", "kept", "files", "capture", "apply", "plain", "lifecycle", ""}},
+    {"db", {"state", "kept", "files", "capture", "apply", "lifecycle", ""}},
     {"lease", {"", "raft", "coordinator"}},
     {"node",
      {"authority", "core", "status", "cluster", "primary", "replica", "failover", "forward", "incidents", "admin", ""}},
     {"backup", {"store", "format", "read", "write", "lease", "service", "bootstrap"}},
+    {"serve", {"database", ""}},
     {"embed", {"", "guests"}},
     {"operations", {"client", "", "transfer", "kept", "backup", "changes", "embedded", "program"}},
     {"web", {"peers", ""}},
@@ -164,8 +165,7 @@ TEST_CASE("few source files reach a part of the node or of a database") {
     for (const Include& include : includes_below(LITEFS_SOURCE_DIR, directory))
       includers.emplace(include.header, include.file.starts_with("lib/") ? include.file.substr(4) : include.file);
   }
-  const std::map<std::string, size_t> budgets = {
-      {"db/plain/checkpointer.h", 30}, {"node/scrubber.h", 30}, {"node/status/status.h", 135}};
+  const std::map<std::string, size_t> budgets = {{"node/scrubber.h", 30}, {"node/status/status.h", 135}};
   for (const auto& budget : budgets) {
     const std::string& header = budget.first;
     std::set<std::string> reached;

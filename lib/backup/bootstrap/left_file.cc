@@ -7,7 +7,7 @@
 
 #include "changelog/change_log.h"
 #include "changelog/page_codec.h"
-#include "db/plain/checkpoint_note.h"
+#include "db/files/checkpoint_note.h"
 #include "env/birth_time.h"
 #include "env/meta_directories.h"
 #include "sqlite/locks.h"

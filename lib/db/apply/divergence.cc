@@ -287,7 +287,7 @@ Status Divergence::archive_and_remove_locked(const std::string& why) {
 Status Divergence::archive_and_remove(const std::string& why) {
   CaptureLock lock(state_.mutex);
   TRY(state_.usable());
-  const bool is_among_uploads = env_.plain && env_.plain->choice.finds_by_use && paths_.name() != kArchiveName;
+  const bool is_among_uploads = env_.sharing.choice.finds_by_use && paths_.name() != kArchiveName;
   if (!is_among_uploads || state_.current().position == Position()) return archive_and_remove_locked(why);
   // The state is kept before the keeper of the files may touch it. The mark comes before the file's removal, which
   // makes the keeper look at the name.

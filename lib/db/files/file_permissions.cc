@@ -21,14 +21,15 @@ Permissions FilePermissions::wanted(const Permissions& otherwise) const {
   // A node in an application runs as that application's user, who has to write the files.
   if (env_.sharing.uses_real_files) {
     // In root's directory nothing on this machine tells the application's user, so the primary's number holds.
-    const bool has_no_user = env_.plain && env_.plain->is_foreign_directory && env_.is_root && otherwise.uid == 0;
+    const bool has_no_user = env_.sharing.is_foreign_directory && env_.is_root && otherwise.uid == 0;
     const uint32_t uid = has_no_user ? primarys_->uid : otherwise.uid;
     const bool is_read_only = env_.sharing.writes_unasked && (primarys_->mode & (S_IWUSR | S_IWGRP | S_IWOTH)) == 0;
     return {uid, has_no_user && otherwise.gid == 0 ? primarys_->gid : otherwise.gid,
             primarys_->mode | S_IRUSR | (is_read_only ? 0 : S_IWUSR)};
   }
   const uint32_t mode = env_.is_root ? primarys_->mode : primarys_->mode | S_IRUSR | S_IWUSR;
-  return {env_.replica_uid.value_or(primarys_->uid), env_.replica_gid.value_or(primarys_->gid), mode};
+  const Sharing& sharing = env_.sharing;
+  return {sharing.replica_uid.value_or(primarys_->uid), sharing.replica_gid.value_or(primarys_->gid), mode};
 }
 
 void FilePermissions::take(const Permissions& primarys) {

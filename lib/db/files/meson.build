@@ -1,4 +1,5 @@
 db_sources += files(
+  'checkpoint_note.cc',
   'backfill_check.cc',
   'companion_owners.cc',
   'cut_off.cc',

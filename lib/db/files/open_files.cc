@@ -10,7 +10,7 @@ constexpr uint64_t kChangeCounterOffset = 24;
 }  // namespace
 
 void OpenFiles::bar_writers() {
-  if (pin && env_.plain->bars_writers(paths_.name())) pin->bar().raise();
+  if (pin && env_.sharing.bars_writers(paths_.name())) pin->bar().raise();
 }
 
 Result<bool> OpenFiles::lacks_pinned_file() {
@@ -278,7 +278,7 @@ Status OpenFiles::remove_companions(std::optional<int64_t> until_ns) {
 
 DatabaseDirectories OpenFiles::directories() {
   return {env_.files, paths_.root(), [this](const std::string& name) { env_.observer.file_created(name); },
-          env_.plain && env_.plain->is_foreign_directory};
+          env_.sharing.is_foreign_directory};
 }
 
 }  // namespace litefs

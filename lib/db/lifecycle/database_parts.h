@@ -9,7 +9,6 @@
 #include "db/capture/page_reader.h"
 #include "db/capture/prepared_commit.h"
 #include "db/lifecycle/adoption.h"
-#include "db/plain/checkpointer.h"
 
 namespace litefs {
 
@@ -37,8 +36,6 @@ struct DatabaseParts {
   WriterLoan loan{state, files, replica, applier, divergence};
   Removal removal{state, files, recorder, journal, applier};
   Adoption adoption{state, files, recorder, journal, removal};
-  // Of plain files.
-  Checkpointer checkpointer{state, files, wal, applier};
 };
 
 }  // namespace litefs

@@ -1,7 +1,7 @@
-// How the node shares one database's files with applications. Each front end has its own way to start, evict, reopen
-// and stop a database: MountSharing, VfsSharing and PlainSharing. This class has the steps that they have in common.
+// How the node shares one database's files with applications. Each front end has its own subclass, which starts,
+// evicts, reopens and stops a database. This class has the steps that the subclasses have in common.
 // Its defaults are for a front end that is asked before applications open a file, and that evicts nothing.
-// What the other parts have to know of the front end is in SharingTraits (db/state/sharing_traits.h).
+// What the other parts have to know of the front end is in Sharing (db/state/sharing.h).
 //
 // An evicted database has given back all that it held open. Whoever needs its page sums, its log's end or its files
 // next reopens it (CommittedState::usable()). The log can be read, and the status asked for, meanwhile.
@@ -33,23 +33,15 @@ class FileSharing {
   virtual Status restart_missing() REQUIRES(capture_mutex);
   // Follows what other programs have done to a plain file: reopens the database for their commits, and starts it anew
   // if the file was made, replaced, overwritten or removed. Answers whether that has moved the position. kBusy: call
-  // again; the message says why. `is_patient`: as in WalSwitch::Settings.
+  // again; the message says why. `is_patient`: a file that was written a moment ago is left alone.
   virtual Result<bool> follow_file(bool /*is_patient*/) { return false; }
+  // Returns when the work that has made follow_file() answer kBusy has ended, if that work is the node's own.
+  virtual void wait_until_followable() {}
   // Deals with a primary's file that has lost its name past the front end: deletes or stops the database. Answers
   // whether it has. `seen_ns`: as in Removal::take_unlinked().
   virtual Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex);
-  // A connection to a plain file has closed. If it was the last, the file alone is the whole database afterwards.
-  virtual Status finish_close() { return {}; }
-  // Lets go of a primary's plain file for a connection with locking_mode=EXCLUSIVE, until that has given its lock back,
-  // or for one that leaves WAL mode, until the last connection has closed.
-  // `has_tried`: whether it has tried to take the lock. kBusy: there are other connections.
-  virtual Status lend_file(const std::function<bool()>& /*has_tried*/) { return {}; }
   // Captures what was committed to a lent file. kBusy: the connection still has it.
   virtual Status take_file_back() REQUIRES(capture_mutex) { return {}; }
-  // What the connections to a replica's plain file have done since the last call.
-  enum class Use { kNoConnection, kIdle, kTransactions };
-  // `watches`: false ends the watch, which slows transactions a little.
-  virtual Use probe_use(bool /*watches*/) { return Use::kNoConnection; }
   // As in NotedRemoval.
   bool has_noted_removal() const { return files_.noted_removal.exists(); }
   std::optional<Position> take_noted_removal();
@@ -65,7 +57,7 @@ class FileSharing {
   virtual Status reopen() REQUIRES(capture_mutex) { return open_own_files(); }
 
   std::atomic<bool> is_file_open{false};  // on the mount, which tells
-  std::atomic<bool> is_on_loan{false};    // and for so long that the node compares the file (db/plain/lent_file.h)
+  std::atomic<bool> is_on_loan{false};    // and for so long that the node compares the whole file
   // By Clock::monotonic_ns(). Such a comparison has recorded all that was committed before this time.
   std::atomic<int64_t> copied_ns{0};
 

@@ -7,7 +7,7 @@
 // 4. The node gives back its locks. What applications commit from here on lies behind the end of step 2.
 //
 // A crash before step 3 leaves a replica's database, and one behind it a primary's. The next start takes up either, in
-// either role, also while other processes go on using it (VfsSharing::take_over).
+// either role, also while other processes go on using it.
 #include "db/lifecycle/promotion.h"
 
 #include "base/check.h"
@@ -42,7 +42,7 @@ Status Promotion::begin_capture(Epoch epoch) {
   if (env.sharing.pins_wal) files_.pin = TRY(WalPin::take(env.files, *env.runtime, state_.paths.database()));
   if (files_.pin) TRY(files_.open());  // through the pin from now on
   const bool is_alone = TRY(files_.writer->is_alone());
-  if (files_.pin && env.plain->bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
+  if (files_.pin && env.sharing.bars_writers(state_.paths.name())) TRY(files_.writer->share_write_lock());
   files_.bar_writers();
   become_primary(epoch, !is_alone);
   return {};

@@ -10,12 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "base/file_choice.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "changelog/change_log.h"
 #include "changelog/commit_batch.h"
-#include "db/state/sharing_traits.h"
+#include "db/state/sharing.h"
 #include "env/clock.h"
 #include "env/dead_mounts.h"
 #include "env/file.h"
@@ -81,20 +80,6 @@ class LockProvider {
   virtual Result<std::unique_ptr<LockClient>> open(const std::string& name) = 0;
 };
 
-struct PlainFiles {
-  bool switches_to_wal = true;
-  uint64_t wal_bytes_max = 0;
-  FileChoice choice;
-  // Whether the primary keeps writers without the preloaded library out of this database (sqlite/write_bar.h).
-  std::function<bool(const std::string& name)> bars_writers = [](const std::string&) { return false; };
-  // While its result lives, a static application begins no transaction without a WAL. Both may be null.
-  std::function<std::shared_ptr<void>()> hold_transactions{};
-  std::atomic<int64_t> holds_again_ns{0};  // until then not for a file that stays locked, as a hold has been in vain
-  bool is_foreign_directory = false;       // DATA/db leads to the application's own
-  std::atomic<int64_t> parking_places{0};  // for so many more evicted databases (db/plain/parking.h)
-  std::atomic<bool> has_told_of_places{false};
-};
-
 struct DatabaseEnvironment {
   FileSystem& files;
   Clock& clock;
@@ -108,7 +93,7 @@ struct DatabaseEnvironment {
   // nowhere.
   DeadMounts* dead_mounts = nullptr;
   // Whether other processes may be using the databases, so that what appears is started as they go on
-  // (db/lifecycle/takeover.h); null: never.
+  // (embed/takeover.h); null: never.
   std::function<bool()> has_clients{};
   // Runs a job in a moment, on a thread that may do disk I/O; null: nothing is put off.
   std::function<void(std::function<void()>)> run_later{};
@@ -119,7 +104,7 @@ struct DatabaseEnvironment {
   std::function<void(const std::string& name, bool open)> holds_files{};
   // Called with no mutex held before a database opens files: lets others rest. Null: they never do.
   std::function<void()> make_room{};
-  SharingTraits sharing{};
+  Sharing sharing{};
   // Whether applications can make files in DATA/db themselves, also while no node runs.
   struct {
     bool now = false;
@@ -133,11 +118,6 @@ struct DatabaseEnvironment {
   std::function<Status()> raise_lost_format{};
   // The node can open files whatever their mode.
   bool is_root = true;
-  // The settings of `litefs serve` (docs/internals/serve.md). Null with the other front ends.
-  std::shared_ptr<PlainFiles> plain{};
-  // Whose a replica's files are on a mount; nothing: as on the primary.
-  std::optional<uint32_t> replica_uid{};
-  std::optional<uint32_t> replica_gid{};
   // A primary keeps each log, up to its bound, until the backup has said what it needs of it (History::kBackupHold).
   bool has_backup = false;
   uint64_t segment_bytes = 16u << 20;

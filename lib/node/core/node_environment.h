@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/metrics.h"
+#include "db/state/sharing.h"
 #include "env/clock.h"
 #include "env/file.h"
 #include "env/net/loop.h"
@@ -22,6 +23,7 @@ class FeedControl;
 class FilesControl;
 class RequestGate;
 class Security;
+struct Options;
 
 struct NodeEnvironment {
   FileSystem& files;
@@ -42,7 +44,8 @@ struct NodeEnvironment {
   // Set by the program. A handoff calls it when the node takes no more writes, and has no writer's lock yet. It may
   // wait.
   std::function<void()> before_demotion{};
-  std::function<std::shared_ptr<void>()> hold_transactions{};  // as in PlainFiles
+  // Set by the front end. The node calls it once, with its final options.
+  std::function<Sharing(const Options&)> sharing{};
 };
 
 // How far the node's run has come. The node sets each flag once, and any thread reads it.

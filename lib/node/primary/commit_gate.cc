@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "db/capture/prepared_commit.h"
 #include "db/lifecycle/file_sharing.h"
-#include "db/plain/checkpointer.h"
 #include "node/core/backup_control.h"
 
 namespace litefs {
@@ -35,7 +34,7 @@ bool follows_same_content(Database& database) {
   const Position before = database.info().received;
   Result<bool> followed = database.sharing().follow_file(false);
   for (int tries = 1; is_busy(followed) && tries < kFollowTries; ++tries) {
-    database.checkpointer().wait_for_step();
+    database.sharing().wait_until_followable();
     followed = database.sharing().follow_file(false);
   }
   return followed.ok() && database.info().received.checksum == before.checksum;

@@ -5,7 +5,8 @@
 // Tracing begins before the node takes a writer's lock, and ends soon after the node has the lease. A seccomp filter
 // would need no such change, but it can never be removed, and would slow each transaction down for good.
 //
-// Under any lease, the application is also traced while the node switches a file to WAL mode (db/plain/wal_switch.h).
+// Under any lease, the application is also traced while the node switches a file to WAL mode
+// (serve/database/wal_switch.h).
 //
 // Thread rule: start() and wind_down() by the main thread; the others by any thread.
 #pragma once

@@ -10,7 +10,6 @@
 #include <string_view>
 #include <utility>
 
-#include "db/plain/checkpointer.h"
 #include "env/data_layout.h"
 #include "env/net/packet_server.h"
 #include "env/process.h"
@@ -19,6 +18,7 @@
 #include "node/core/front_end.h"
 #include "node/incidents/incident_watch.h"
 #include "preload/protocol.h"
+#include "serve/database/plain_sharing.h"
 #include "sqlite/file_name.h"
 #include "tools/daemon/process_tree.h"
 #include "tools/daemon/side_doors.h"
@@ -278,10 +278,10 @@ std::string CoverageWatch::take_program_without_library(const ListedProcess& pro
 
 // Those that the node has not started, such as a service of its own or a shell. This reads all of /proc.
 void CoverageWatch::look_for_other_users() {
-  if (!gives_library(node_.options())) return;
+  if (!node_.options().program.serve.is_on || !gives_library(node_.options())) return;
   std::vector<std::string> indexes;
   for (const std::shared_ptr<Database>& database : node_.store().open_ones()) {
-    if (database->checkpointer().has_connections()) indexes.push_back(database->paths().shm());
+    if (PlainSharing::of(*database).checkpointer().has_connections()) indexes.push_back(database->paths().shm());
   }
   if (indexes.empty()) return;
   for (const ProcessName& user : processes_with_open(indexes)) {

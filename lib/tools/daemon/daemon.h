@@ -8,11 +8,14 @@
 #include <functional>
 #include <memory>
 
+#include "db/state/sharing.h"
 #include "node/node.h"
 #include "tools/client/signals.h"
 #include "tools/daemon/running_config.h"
 
 namespace litefs {
+
+class ApplicationTracer;
 
 // The front end of one run. Its functions are called in this order. After an error it is destroyed, before the node.
 class DaemonFrontEnd {
@@ -21,6 +24,8 @@ class DaemonFrontEnd {
 
   // Whether applications open the files in DATA/db themselves.
   virtual bool shows_real_files() const { return false; }
+  // How applications share the files with a node that has these options.
+  virtual Sharing sharing(const Options& options, FileSystem& files, ApplicationTracer& tracer) const = 0;
   // Checks what it needs, before the node takes anything. Answers how long the node is to wait for a predecessor.
   virtual Result<std::chrono::milliseconds> prepare(FileSystem& files) = 0;
   // Opens the node's databases, and offers them to applications. Any thread calls `failed` once failure() has a reason.

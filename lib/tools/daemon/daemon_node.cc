@@ -46,7 +46,7 @@ DaemonNode::DaemonNode(const Parts& parts, PlannedNode plan, std::unique_ptr<Dae
   if (front_end_->shows_real_files()) databases_.admit = admit_companion;
   env_.witness = parts_.witness;
   env_.before_demotion = [&tracer = parts_.tracer] { tracer.settle(); };
-  env_.hold_transactions = [&tracer = parts_.tracer] { return tracer.hold_transactions(); };
+  env_.sharing = [this](const Options& options) { return front_end_->sharing(options, env_.files, parts_.tracer); };
   directory_.emplace(*files_, options_);
 }
 

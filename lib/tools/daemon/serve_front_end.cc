@@ -1,7 +1,9 @@
 #include "tools/daemon/serve_front_end.h"
 
 #include "embed/guests/guest_server.h"
+#include "serve/database/plain_sharing.h"
 #include "serve/plain_front_end.h"
+#include "tools/daemon/application_tracer.h"
 
 namespace litefs {
 namespace {
@@ -12,6 +14,9 @@ constexpr std::chrono::milliseconds kServePredecessorMax{2'000};
 class ServeFrontEnd final : public DaemonFrontEnd {
  public:
   bool shows_real_files() const override { return true; }
+  Sharing sharing(const Options& options, FileSystem& files, ApplicationTracer& tracer) const override {
+    return plain_sharing(options, files, [&tracer] { return tracer.hold_transactions(); });
+  }
   Result<std::chrono::milliseconds> prepare(FileSystem& /*files*/) override { return kServePredecessorMax; }
   Status start(Node& node, const std::function<void()>& /*failed*/) override {
     front_end_ = TRY(PlainFrontEnd::start(node));

@@ -8,17 +8,17 @@
 //    database is a replica's, with the rest of its log applied. On a primary a promotion follows.
 //
 // A crash after any step leaves what the next start begins with anyway.
-#include "db/lifecycle/plain_start.h"
+#include "serve/database/plain_start.h"
 
 #include <sys/stat.h>
 
 #include <algorithm>
 
 #include "db/files/companion_owners.h"
-#include "db/plain/checkpointer.h"
-#include "db/plain/mixed_file.h"
-#include "db/plain/other_engines.h"
 #include "db/state/set_aside.h"
+#include "serve/database/checkpointer.h"
+#include "serve/database/mixed_file.h"
+#include "serve/database/other_engines.h"
 
 namespace litefs {
 
@@ -35,13 +35,13 @@ Status PlainStart::run() {
     files_.noted_removal.note(state_.received(), files_.place);
   }
   // A crash may have come between the mark and the file's removal, or the configuration may name the databases now.
-  if (state_.received() != Position() || !env_.plain->choice.finds_by_use) TRY(end_set_aside(env_.files, paths_));
+  if (state_.received() != Position() || !env_.sharing.choice.finds_by_use) TRY(end_set_aside(env_.files, paths_));
   if (TRY(env_.files.exists(set_aside_path(paths_))))
     return start_without_file(Error(ErrorCode::kNotFound, "it was set aside"));
   const bool has_content = state_.current().size_pages != 0;
   // A replica keeps its databases in WAL mode, whatever the configuration says.
-  const bool may_switch = env_.plain->switches_to_wal || (has_content && settings_.epoch.value == 0);
-  WalSwitch wal_mode(state_, parts_.super,
+  const bool may_switch = plain_.switches_to_wal || (has_content && settings_.epoch.value == 0);
+  WalSwitch wal_mode(state_, parts_.super, plain_,
                      {.may_switch = may_switch, .is_patient = settings_.is_patient, .was_lent = settings_.was_lent});
   Status started = OtherEngines(env_.files, env_.data_dir, paths_.name()).check_not_turso();
   if (started.ok()) started = clear_companions(env_, paths_);
@@ -53,7 +53,7 @@ Status PlainStart::run() {
   write_lock_.reset();
   // The file was unlinked during this start, so the pin is the last way to its content.
   const Result<bool> has_name = files_.pin ? files_.pin->database().has_name() : Result<bool>(true);
-  if (has_name.ok() && !has_name.value() && state_.current().size_pages != 0) parts_.checkpointer.let_go_unshared();
+  if (has_name.ok() && !has_name.value() && state_.current().size_pages != 0) checkpointer_.let_go_unshared();
   files_.close();
   return start_without_file(started.error());
 }
@@ -230,7 +230,7 @@ Status PlainStart::find_position(const OnDisk& disk) {
     control.sums_in_doubt = true;
     state_.store(control);
     state_.give_id();
-    return Error(ErrorCode::kDiverged, env_.plain->choice.finds_by_use
+    return Error(ErrorCode::kDiverged, env_.sharing.choice.finds_by_use
                                            ? "it has been an ordinary file so far, or was made on this replica"
                                            : "an application has made it on a replica");
   }

@@ -1,4 +1,4 @@
-#include "db/plain/checkpoint_note.h"
+#include "db/files/checkpoint_note.h"
 
 #include "base/bytes.h"
 

@@ -6,6 +6,8 @@
 
 namespace litefs {
 
+Sharing vfs_sharing();
+
 class VfsSharing final : public FileSharing {
  public:
   explicit VfsSharing(DatabaseParts& parts);

@@ -5,7 +5,8 @@
 
 #include "db/lifecycle/promotion.h"
 #include "db/lifecycle/recovery.h"
-#include "db/plain/wal_switch.h"
+#include "serve/database/checkpointer.h"
+#include "serve/database/wal_switch.h"
 
 namespace litefs {
 
@@ -19,7 +20,8 @@ class PlainStart {
     // The running node has seen another program write the file, which SQLite cannot have done.
     bool is_overwritten = false;
   };
-  PlainStart(DatabaseParts& parts, const Settings& settings) : parts_(parts), settings_(settings) {}
+  PlainStart(DatabaseParts& parts, Checkpointer& checkpointer, PlainFiles& plain, const Settings& settings)
+      : parts_(parts), checkpointer_(checkpointer), plain_(plain), settings_(settings) {}
 
   // On a replica, a database that this node captured last goes on capturing until Lifecycle::become_replica().
   // kBusy: the file cannot be followed now, and the message says why. A database that has no content yet is started all
@@ -41,6 +43,8 @@ class PlainStart {
   Status begin_applying() REQUIRES(capture_mutex);
 
   DatabaseParts& parts_;
+  Checkpointer& checkpointer_;
+  PlainFiles& plain_;
   CommittedState& state_ = parts_.state;
   OpenFiles& files_ = parts_.files;
   const DatabaseEnvironment& env_ = state_.env;

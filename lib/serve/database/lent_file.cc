@@ -1,12 +1,12 @@
-#include "db/plain/lent_file.h"
+#include "serve/database/lent_file.h"
 
 #include <algorithm>
 #include <chrono>
 #include <memory>
 #include <utility>
 
-#include "db/plain/checkpointer.h"
 #include "preload/protocol.h"
+#include "serve/database/checkpointer.h"
 #include "sqlite/whole_database.h"
 
 namespace litefs {

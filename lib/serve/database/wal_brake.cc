@@ -1,4 +1,4 @@
-#include "db/plain/wal_brake.h"
+#include "serve/database/wal_brake.h"
 
 #include <utility>
 
@@ -20,7 +20,7 @@ Result<WalBrake::Pause> WalBrake::step(WalPin& pin, bool is_checkpointed) {
   const bool is_held = TRY(pin.pause().end_if_overdue());
   if (is_held) return Pause(kBusyPause);
   if (is_needless) return Pause();
-  const int64_t now_ns = state_.env.clock.monotonic_ns();
+  const int64_t now_ns = clock_.monotonic_ns();
   if (progress && progress->header != seen_) {
     if (std::exchange(seen_, progress->header).salts != progress->header.salts) brake_at_bytes_ = 0;
     changed_ns_ = now_ns;
@@ -30,17 +30,16 @@ Result<WalBrake::Pause> WalBrake::step(WalPin& pin, bool is_checkpointed) {
 }
 
 Result<WalBrake::Pause> WalBrake::brake_if_due(WalPin& pin, const WalIndexHeader& header) {
-  const uint64_t limit_bytes = state_.env.plain->wal_bytes_max;
   const uint64_t size_bytes = uint64_t{header.max_frame} * (header.page_size + kWalFrameHeaderBytes);
-  if (size_bytes < limit_bytes) return Pause(kBusyPause);
-  if (brake_at_bytes_ == 0) brake_at_bytes_ = size_bytes + limit_bytes / kFirstAllowanceParts;
+  if (size_bytes < wal_bytes_max_) return Pause(kBusyPause);
+  if (brake_at_bytes_ == 0) brake_at_bytes_ = size_bytes + wal_bytes_max_ / kFirstAllowanceParts;
   if (size_bytes < brake_at_bytes_) return Pause(kBusyPause);
   const WalPause::Braking braking = TRY(pin.pause().apply_brake());
   if (braking == WalPause::Braking::kNotNow) return Pause(kBusyPause);
   if (braking == WalPause::Braking::kFailed) return Pause(back_off_.next());
   back_off_.reset();
   const bool is_applied = braking == WalPause::Braking::kApplied;
-  brake_at_bytes_ = size_bytes + limit_bytes / (is_applied ? kNextAllowanceParts : kFirstAllowanceParts);
+  brake_at_bytes_ = size_bytes + wal_bytes_max_ / (is_applied ? kNextAllowanceParts : kFirstAllowanceParts);
   return Pause(kBusyPause);
 }
 

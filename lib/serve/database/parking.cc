@@ -1,12 +1,12 @@
-#include "db/plain/parking.h"
+#include "serve/database/parking.h"
 
 #include <algorithm>
 #include <charconv>
 
-#include "db/plain/mixed_file.h"
-#include "db/plain/orphaned_wal.h"
 #include "env/lock_kinds.h"
 #include "env/process.h"
+#include "serve/database/mixed_file.h"
+#include "serve/database/orphaned_wal.h"
 
 namespace litefs {
 namespace {
@@ -38,9 +38,10 @@ class Parking::Locks {
   Locks& operator=(const Locks&) = delete;
 
   // The node can take these locks again before it lets go of them here.
-  Status take(FileSystem& files, const DatabasePaths& paths, uint64_t role_lock) {
+  Status take(const DatabaseEnvironment& env, const DatabasePaths& paths, uint64_t role_lock) {
+    FileSystem& files = env.files;
     const std::unique_ptr<File> database_file = TRY(files.open(paths.database(), OpenMode::kReadOnly));
-    has_bar = role_lock != kWalWriteLock && plain_->bars_writers(paths.name());
+    has_bar = role_lock != kWalWriteLock && env.sharing.bars_writers(paths.name());
     const std::unique_ptr<File> shm_file =
         TRY(files.open(paths.shm(), has_bar ? OpenMode::kReadWrite : OpenMode::kReadOnly));
     if (has_bar) TRY(raise_parked_bar(*shm_file));
@@ -74,8 +75,8 @@ class Parking::Locks {
 };
 
 bool Parking::has_place() {
-  if (env_.plain->parking_places > 0) return true;
-  if (!env_.plain->has_told_of_places.exchange(true)) {
+  if (plain_->parking_places > 0) return true;
+  if (!plain_->has_told_of_places.exchange(true)) {
     env_.log
         .warning(
             "further databases stay open, and at the limit of open files they are not replicated: raise "
@@ -89,9 +90,9 @@ Result<bool> Parking::begin() {
   if (state_.current().size_pages == 0) return true;
   if (!has_place()) return false;
   if (!TRY(checkpointer_.finish(false))) return false;
-  const auto locks = std::make_shared<Locks>(env_.plain);
+  const auto locks = std::make_shared<Locks>(plain_);
   if (state_.life.is_replica()) TRY(files_.writer->share_write_lock());
-  TRY(locks->take(env_.files, paths_, state_.life.is_replica() ? kWalWriteLock : wal_read_lock(0)));
+  TRY(locks->take(env_, paths_, state_.life.is_replica() ? kWalWriteLock : wal_read_lock(0)));
   const FileInfo held =
       TRY((state_.life.is_replica() ? files_.writer->database_file() : files_.pin->database()).info());
   if (!held.is_same_file(locks->database)) return false;
@@ -104,8 +105,8 @@ Result<bool> Parking::begin() {
 bool Parking::begin_unopened(bool as_replica) {
   const auto holds = [](const Result<bool>& found) { return found.ok() && found.value(); };
   if (!has_place() || !holds(has_noted_wal())) return false;
-  const auto locks = std::make_shared<Locks>(env_.plain);
-  if (!locks->take(env_.files, paths_, as_replica ? kWalWriteLock : wal_read_lock(0)).ok()) return false;
+  const auto locks = std::make_shared<Locks>(plain_);
+  if (!locks->take(env_, paths_, as_replica ? kWalWriteLock : wal_read_lock(0)).ok()) return false;
   locks_ = locks;
   const Result<bool> are_changed = are_files_changed();
   const Result<FileInfo> noted = files_.open();
@@ -124,7 +125,7 @@ bool Parking::change_role(bool may_be_changed) {
   const Result<FileChange> change =
       may_be_changed ? find_file_change(env_.files, paths_.database(), locks_->database) : FileChange::kNone;
   const bool is_changed = change.ok() && change.value() != FileChange::kNone;
-  if (!is_changed && env_.plain->bars_writers(paths_.name())) return false;
+  if (!is_changed && env_.sharing.bars_writers(paths_.name())) return false;
   Result<std::unique_ptr<Mapping>> locked = lock_for_other_role(is_changed);
   change_ = FileChange::kNone;
   const bool is_locked = locked.ok() && locked.value();

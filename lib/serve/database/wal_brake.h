@@ -12,14 +12,14 @@
 #include <optional>
 
 #include "base/backoff.h"
-#include "db/state/committed_state.h"
+#include "env/clock.h"
 #include "sqlite/wal_pin.h"
 
 namespace litefs {
 
 class WalBrake {
  public:
-  explicit WalBrake(CommittedState& state) : state_(state) {}
+  WalBrake(Clock& clock, uint64_t wal_bytes_max) : clock_(clock), wal_bytes_max_(wal_bytes_max) {}
 
   // When the next step is due. Nothing: after the next commit.
   using Pause = std::optional<std::chrono::milliseconds>;
@@ -32,7 +32,8 @@ class WalBrake {
 
   Result<Pause> brake_if_due(WalPin& pin, const WalIndexHeader& header);
 
-  CommittedState& state_;
+  Clock& clock_;
+  const uint64_t wal_bytes_max_;
   WalIndexHeader seen_;
   int64_t changed_ns_ = 0;
   uint64_t brake_at_bytes_ = 0;  // 0: this generation of the WAL has not been seen beyond the limit

@@ -1,14 +1,14 @@
-#include "db/plain/overwritten_file.h"
+#include "serve/database/overwritten_file.h"
 
 #include <algorithm>
 #include <chrono>
 #include <cstdlib>
 
-#include "db/plain/mixed_file.h"
-#include "db/plain/wal_switch.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "preload/protocol.h"
+#include "serve/database/mixed_file.h"
+#include "serve/database/wal_switch.h"
 #include "sqlite/empty_wal_index.h"
 #include "sqlite/page_checksums.h"
 #include "sqlite/tree_check.h"

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "db/capture/super_journal.h"
+#include "serve/database/plain_files.h"
 
 namespace litefs {
 
@@ -23,8 +24,8 @@ class WalSwitch {
     // Gives way to a connection that has just chosen a rollback journal.
     bool was_lent = false;
   };
-  WalSwitch(CommittedState& state, SuperJournal& super, Settings settings)
-      : env_(state.env), paths_(state.paths), super_(super), settings_(settings) {}
+  WalSwitch(CommittedState& state, SuperJournal& super, PlainFiles& plain, Settings settings)
+      : env_(state.env), paths_(state.paths), super_(super), plain_(plain), settings_(settings) {}
 
   // Afterwards the file is a whole database in WAL mode, and stays so while this object holds its SHARED lock.
   // kNotFound: there is no file, or an empty one. kInvalid: it is no database. kUnsupported: it is in another
@@ -48,6 +49,7 @@ class WalSwitch {
   const DatabaseEnvironment& env_;
   const DatabasePaths& paths_;
   SuperJournal& super_;
+  PlainFiles& plain_;
   const Settings settings_;
   std::shared_ptr<void> held_;  // as in PlainFiles::hold_transactions
   std::unique_ptr<File> file_;  // its locks end with it

@@ -1,4 +1,4 @@
-#include "db/plain/orphaned_wal.h"
+#include "serve/database/orphaned_wal.h"
 
 #include <algorithm>
 #include <chrono>
@@ -7,11 +7,11 @@
 
 #include "db/files/open_files.h"
 #include "db/files/outgoing_file.h"
-#include "db/plain/mixed_file.h"
 #include "db/state/last_loss.h"
 #include "db/state/rejected_files.h"
 #include "env/birth_time.h"
 #include "env/process.h"
+#include "serve/database/mixed_file.h"
 
 namespace litefs {
 namespace {

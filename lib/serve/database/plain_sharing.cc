@@ -1,4 +1,4 @@
-#include "db/lifecycle/plain_sharing.h"
+#include "serve/database/plain_sharing.h"
 
 #include <sys/stat.h>
 
@@ -7,13 +7,15 @@
 #include <memory>
 #include <utility>
 
+#include "config/options.h"
 #include "db/apply/last_state.h"
 #include "db/capture/lineage.h"
+#include "db/database.h"
 #include "db/files/companion_owners.h"
-#include "db/plain/other_engines.h"
 #include "db/state/set_aside.h"
 #include "env/lock_kinds.h"
 #include "preload/protocol.h"
+#include "serve/database/other_engines.h"
 #include "sqlite/header.h"
 #include "sqlite/page_checksums.h"
 
@@ -60,6 +62,27 @@ bool is_supported(const CommittedState& state, File& file) {
 
 }  // namespace
 
+Sharing plain_sharing(const Options& options, FileSystem& files, HoldTransactions hold_transactions) {
+  const ServeOptions& serve = options.program.serve;
+  const auto plain = std::make_shared<PlainFiles>();
+  plain->switches_to_wal = serve.switches_to_wal;
+  plain->wal_bytes_max = serve.wal_bytes_max;
+  plain->hold_transactions = std::move(hold_transactions);
+  plain->parking_places = parked_databases_max(files);
+  return {.make = [plain](DatabaseParts& parts) { return std::make_unique<PlainSharing>(parts, plain); },
+          .writes_unasked = true,
+          .pins_wal = true,
+          .finds_databases = true,
+          .evicts = true,
+          .keeps_locks = true,
+          .is_foreign_directory = !serve.dir.empty(),
+          .choice = serve.choice,
+          .bars_writers = [all = options.durability](
+                              const std::string& name) { return all.refuses_unguarded && all.of(name).waits(); }};
+}
+
+PlainSharing& PlainSharing::of(Database& database) { return dynamic_cast<PlainSharing&>(database.sharing()); }
+
 Status PlainSharing::start(Epoch epoch) {
   if (env_.make_room) env_.make_room();
   const std::string& name = paths_.name();
@@ -83,7 +106,8 @@ Status PlainSharing::start(Epoch epoch) {
 void PlainSharing::start_evicted(Epoch epoch) {
   const std::string& name = paths_.name();
   if (env_.dead_mounts && !env_.dead_mounts->holders({name, name + "-wal"}).empty()) return;
-  if (env_.plain->choice.finds_by_use && is_set_aside(env_.files, paths_)) return;  // only a whole start ends that mark
+  if (env_.sharing.choice.finds_by_use && is_set_aside(env_.files, paths_))
+    return;  // only a whole start ends that mark
   CaptureLock lock(state_.mutex);
   if (state_.life.is_started() || !state_.status.not_stopped().ok()) return;
   const ControlState& control = state_.control();
@@ -124,7 +148,7 @@ Status PlainSharing::run_start(PlainStart::Settings settings) {
     PlainStart::Settings found = settings;
     found.is_overwritten = overwrite_.has_value();
     found.was_lent = loan_.has_value();
-    started = PlainStart(parts_, found).run();
+    started = PlainStart(parts_, checkpointer_, *plain_, found).run();
     if (former && !files_.pin && settings.epoch.value != 0 && state_.status.exists()) {
       hold_or_keep(state_, files_, former, wal.ok() ? wal.value().get() : nullptr);
     }
@@ -246,7 +270,7 @@ Status PlainSharing::restart(PlainStart::Settings settings, FileChange change) {
   sighting_.reset();
   if (files_.pin && !files_.file) static_cast<void>(files_.open().ok());
   std::shared_ptr<File> former = state_.life.is_replica() ? nullptr : files_.file;
-  if (files_.pin) TRY(parts_.checkpointer.let_go());
+  if (files_.pin) TRY(checkpointer_.let_go());
   parts_.snapshot.abort_locked();
   parts_.replica.end_writer();
   files_.close();
@@ -290,7 +314,7 @@ Result<bool> PlainSharing::try_finishing_close() {
     // The lock in the way was that of a start, which the housekeeper repeats.
     if (!state_.life.is_started()) return false;
   }
-  return parts_.checkpointer.finish_close();
+  return checkpointer_.finish_close();
 }
 
 Result<bool> PlainSharing::checkpoint_closed_replica() {
@@ -390,7 +414,7 @@ Error PlainSharing::follow_lent_file(Epoch epoch) {
   return why;
 }
 
-FileSharing::Use PlainSharing::probe_use(bool watches) {
+PlainSharing::Use PlainSharing::probe_use(bool watches) {
   CaptureLock lock(state_.mutex);
   if (!state_.life.is(Life::kReplica) || !files_.writer || parts_.replica.is_on_loan() || !parts_.records.is_idle())
     return Use::kNoConnection;
@@ -497,7 +521,7 @@ Status PlainSharing::stop() {
     return state_.log().sync();
   }
   const Result<bool> drained = state_.life.is_replica() ? Result<bool>(false) : parts_.wal.drain_locked(true);
-  const Result<bool> finished = parts_.checkpointer.finish(true);
+  const Result<bool> finished = checkpointer_.finish(true);
   if (!finished.ok()) env_.log.debug("no checkpoint at stop").kv("database", paths_.name()).error(finished.error());
   note_lineage(state_, files_);
   TRY(state_.log().sync());

@@ -1,5 +1,4 @@
-db_sources += files(
-  'checkpoint_note.cc',
+serve_sources += files(
   'checkpointer.cc',
   'lent_file.cc',
   'mixed_file.cc',
@@ -7,6 +6,8 @@ db_sources += files(
   'other_engines.cc',
   'overwritten_file.cc',
   'parking.cc',
+  'plain_sharing.cc',
+  'plain_start.cc',
   'wal_brake.cc',
   'wal_switch.cc',
 )

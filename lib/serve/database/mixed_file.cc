@@ -1,4 +1,4 @@
-#include "db/plain/mixed_file.h"
+#include "serve/database/mixed_file.h"
 
 #include <functional>
 #include <string>

@@ -1,4 +1,4 @@
-#include "db/plain/other_engines.h"
+#include "serve/database/other_engines.h"
 
 #include <sys/stat.h>
 

@@ -1,4 +1,4 @@
-#include "db/lifecycle/mount_sharing.h"
+#include "fuse/databases/mount_sharing.h"
 
 #include <sys/stat.h>
 
@@ -6,6 +6,17 @@
 #include "db/lifecycle/recovery.h"
 
 namespace litefs {
+
+Sharing mount_sharing(std::optional<uint32_t> uid, std::optional<uint32_t> gid) {
+  return {.make = [](DatabaseParts& parts) { return std::make_unique<MountSharing>(parts); },
+          .uses_real_files = false,
+          .tells_of_wal_close = true,
+          .finds_writes_past_wal = true,
+          .keeps_directory = true,
+          .evicts = true,
+          .replica_uid = uid,
+          .replica_gid = gid};
+}
 
 void MountSharing::start_evicted(Epoch epoch) {
   if (!fence_.close(epoch.value == 0).ok()) return;

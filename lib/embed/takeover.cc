@@ -21,7 +21,7 @@
 //    and finds the published state. Control is stored last, so a crash repeats the step.
 // 3. A primary captures what was committed meanwhile, under the old epoch. A replica applies what its log has beyond
 //    the files. A crash here is an owner's death like any other.
-#include "db/lifecycle/takeover.h"
+#include "embed/takeover.h"
 
 #include <sys/stat.h>
 

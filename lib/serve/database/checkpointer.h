@@ -15,14 +15,14 @@
 #include "base/backoff.h"
 #include "db/apply/applier.h"
 #include "db/capture/wal_capture.h"
-#include "db/plain/wal_brake.h"
+#include "serve/database/wal_brake.h"
 
 namespace litefs {
 
 class Checkpointer {
  public:
-  Checkpointer(CommittedState& state, OpenFiles& files, WalCapture& wal, Applier& applier)
-      : state_(state), env_(state.env), files_(files), wal_(wal), applier_(applier) {}
+  Checkpointer(CommittedState& state, OpenFiles& files, WalCapture& wal, Applier& applier, uint64_t wal_bytes_max)
+      : state_(state), env_(state.env), files_(files), wal_(wal), applier_(applier), wal_bytes_max_(wal_bytes_max) {}
 
   // When the next step is due. Nothing: after the next commit.
   using Pause = std::optional<std::chrono::milliseconds>;
@@ -91,7 +91,8 @@ class Checkpointer {
   OpenFiles& files_;
   WalCapture& wal_;
   Applier& applier_;
-  WalBrake brake_{state_};
+  const uint64_t wal_bytes_max_;
+  WalBrake brake_{env_.clock, wal_bytes_max_};
 
   // The WAL was last emptied for a close. So the applications have the library, and none closes without asking.
   bool are_closes_told_ GUARDED_BY(capture_mutex) = false;

@@ -1,12 +1,12 @@
-#include "db/plain/checkpointer.h"
+#include "serve/database/checkpointer.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "db/plain/checkpoint_note.h"
-#include "db/plain/orphaned_wal.h"
-#include "db/plain/other_engines.h"
+#include "db/files/checkpoint_note.h"
 #include "env/birth_time.h"
+#include "serve/database/orphaned_wal.h"
+#include "serve/database/other_engines.h"
 
 namespace litefs {
 namespace {
@@ -164,7 +164,6 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
   if (hot) TRY(pin.refuse_checkpoints());
   TRY(shrink_wal(pin, header));
   const int64_t quiet_ms = (seen_ns_ - changed_ns_) / kNsPerMs;
-  const uint64_t limit_bytes = env_.plain->wal_bytes_max;
   Pause pause = kBusyPause;
   if (progress->frames_left() == 0) {
     if (was_same) pause = TRY(settle(pin, quiet_ms));
@@ -177,7 +176,7 @@ Result<Checkpointer::Pause> Checkpointer::step_with(WalPin& pin) {
     if (!TRY(catch_up_with_writers(pin))) pause = back_off_.next();
   } else if (!was_same && is_about_to_grow(header)) {
     TRY(restart_early(pin));
-  } else if (wal_bytes(header, progress->frames_left()) >= limit_bytes / 4) {
+  } else if (wal_bytes(header, progress->frames_left()) >= wal_bytes_max_ / 4) {
     if (!TRY(copy_captured(pin, false))) pause = back_off_.next();
   } else if (quiet_ms >= kOpenQuiet.count() || (quiet_ms >= kClosedQuiet.count() && !TRY(pin.has_connections()))) {
     if (!TRY(copy_captured(pin, true))) pause = back_off_.next();
@@ -242,8 +241,8 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
 // Whether the WAL should be restarted now: it would pass its limit during the next passes.
 bool Checkpointer::is_nearly_full(const WalIndexHeader& header) {
   const uint64_t size_bytes = wal_bytes(header, header.max_frame);
-  const uint64_t limit_bytes = env_.plain->wal_bytes_max;
-  return size_bytes >= limit_bytes / 4 && size_bytes + std::max(limit_bytes / 4, 2 * pass_growth_bytes_) >= limit_bytes;
+  return size_bytes >= wal_bytes_max_ / 4 &&
+         size_bytes + std::max(wal_bytes_max_ / 4, 2 * pass_growth_bytes_) >= wal_bytes_max_;
 }
 
 // A file that grows syncs at less than half the speed, so the WAL is restarted early if that costs writers little.
@@ -258,7 +257,7 @@ Result<bool> Checkpointer::catch_up_with_writers(WalPin& pin) {
     const std::optional<WalProgress> progress = TRY(pin.index());
     if (!progress || progress->frames_left() == 0 || (pass > 0 && progress->backfilled == 0)) break;
     const uint64_t size_bytes = wal_bytes(progress->header, progress->header.max_frame);
-    if (size_bytes + pass_growth_bytes_ >= env_.plain->wal_bytes_max) break;
+    if (size_bytes + pass_growth_bytes_ >= wal_bytes_max_) break;
     if (pass > 1 && progress->frames_left() <= kFewFrames) break;
     if (!TRY(copy_captured(pin, false))) return false;
   }
@@ -271,7 +270,7 @@ Status Checkpointer::make_restart_possible(WalPin& pin) {
   const std::optional<WalProgress> progress = TRY(pin.index());
   if (!progress || progress->header.salts != seen_.salts) return {};
   const uint64_t size_bytes = wal_bytes(progress->header, progress->header.max_frame);
-  const bool is_far_beyond = size_bytes / kPausedLimitsMax >= env_.plain->wal_bytes_max;
+  const bool is_far_beyond = size_bytes / kPausedLimitsMax >= wal_bytes_max_;
   const milliseconds pass_max = is_far_beyond ? kPausedPassMax : milliseconds::max();
   if (TRY(needs_long_pass(pin, pass_max))) {
     if (!TRY(copy_captured(pin, true)) || !TRY(needs_long_pass(pin, pass_max))) return {};
@@ -354,11 +353,10 @@ Result<Checkpointer::Pause> Checkpointer::settle(WalPin& pin, int64_t quiet_ms) 
 
 // Gives back the room that a large transaction or a long reader has needed, once the WAL has been restarted.
 Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
-  const uint64_t limit_bytes = env_.plain->wal_bytes_max;
   // Once in a generation: each look at the file's size makes the writer's next sync slower.
   if (header.max_frame == 0 || header.salts == sized_generation_ || seen_ns_ < no_pause_until_ns_) return {};
   wal_file_bytes_ = TRY(pin.wal().info()).size_bytes;
-  if (wal_file_bytes_ > 2 * limit_bytes && wal_bytes(header, header.max_frame) < limit_bytes) {
+  if (wal_file_bytes_ > 2 * wal_bytes_max_ && wal_bytes(header, header.max_frame) < wal_bytes_max_) {
     TRY(pin.refuse_checkpoints());
     if (!TRY(pin.pause().begin({}))) {
       no_pause_until_ns_ = env_.clock.monotonic_ns() + back_off_.next().count() * kNsPerMs;
@@ -366,8 +364,8 @@ Status Checkpointer::shrink_wal(WalPin& pin, const WalIndexHeader& header) {
     }
     const Result<std::optional<WalProgress>> now = pin.index();
     const bool has_end = now.ok() && now.value() && now.value()->header.max_frame != 0 && pin.is_index_current();
-    const bool fits = has_end && kWalHeaderBytes + wal_bytes(header, now.value()->header.max_frame) <= limit_bytes;
-    const Status cut = fits ? pin.wal().truncate(limit_bytes) : Status();
+    const bool fits = has_end && kWalHeaderBytes + wal_bytes(header, now.value()->header.max_frame) <= wal_bytes_max_;
+    const Status cut = fits ? pin.wal().truncate(wal_bytes_max_) : Status();
     TRY(pin.pause().end());
     TRY(cut);
   }

@@ -10,21 +10,23 @@
 
 #include <memory>
 
-#include "db/plain/checkpointer.h"
+#include "serve/database/checkpointer.h"
+#include "serve/database/plain_files.h"
 
 namespace litefs {
 
 class Parking {
  public:
   Parking(CommittedState& state, OpenFiles& files, WalIndexUse& wal_index, Checkpointer& checkpointer,
-          ReplicaFiles& replica)
+          ReplicaFiles& replica, std::shared_ptr<PlainFiles> plain)
       : state_(state),
         env_(state.env),
         paths_(state.paths),
         files_(files),
         wal_index_(wal_index),
         checkpointer_(checkpointer),
-        replica_(replica) {}
+        replica_(replica),
+        plain_(std::move(plain)) {}
 
   // Checkpoints, and parks the locks. False: the database is in use, or the process has no mappings to spare.
   Result<bool> begin() REQUIRES(capture_mutex);
@@ -61,6 +63,7 @@ class Parking {
   WalIndexUse& wal_index_;
   Checkpointer& checkpointer_;
   ReplicaFiles& replica_;
+  const std::shared_ptr<PlainFiles> plain_;
   std::shared_ptr<Locks> locks_ GUARDED_BY(capture_mutex);  // null: the database is open, or has no file
   FileChange change_ GUARDED_BY(capture_mutex) = FileChange::kNone;
 };

@@ -19,6 +19,9 @@
 
 namespace litefs {
 
+// The two numbers are Sharing::replica_uid and replica_gid.
+Sharing mount_sharing(std::optional<uint32_t> uid = {}, std::optional<uint32_t> gid = {});
+
 class MountSharing final : public FileSharing {
  public:
   explicit MountSharing(DatabaseParts& parts) : FileSharing(parts) { fence_.use(cut_off_); }

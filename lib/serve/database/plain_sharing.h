@@ -6,16 +6,36 @@
 #include <optional>
 
 #include "db/lifecycle/file_sharing.h"
-#include "db/lifecycle/plain_start.h"
-#include "db/plain/lent_file.h"
-#include "db/plain/overwritten_file.h"
-#include "db/plain/parking.h"
+#include "serve/database/lent_file.h"
+#include "serve/database/overwritten_file.h"
+#include "serve/database/parking.h"
+#include "serve/database/plain_start.h"
 
 namespace litefs {
 
+class Database;
+struct Options;
+
+Sharing plain_sharing(const Options& options, FileSystem& files, HoldTransactions hold_transactions);
+
 class PlainSharing final : public FileSharing {
  public:
-  using FileSharing::FileSharing;
+  PlainSharing(DatabaseParts& parts, std::shared_ptr<PlainFiles> plain)
+      : FileSharing(parts), plain_(std::move(plain)) {}
+  // Only for a database of a node whose sharing is plain_sharing().
+  static PlainSharing& of(Database& database);
+
+  Checkpointer& checkpointer() { return checkpointer_; }
+  // A connection has closed. If it was the last connection, the file alone is the whole database afterwards.
+  Status finish_close();
+  // Lets go of a primary's file for a connection with locking_mode=EXCLUSIVE, until that connection has given its lock
+  // back; or for a connection that leaves WAL mode, until the last connection has closed.
+  // `has_tried`: whether the connection has tried to take the lock. kBusy: there are other connections.
+  Status lend_file(const std::function<bool()>& has_tried);
+  // What the connections to a replica's file have done since the last call.
+  enum class Use { kNoConnection, kIdle, kTransactions };
+  // `watches`: false ends the watch, which slows transactions a little.
+  Use probe_use(bool watches);
 
   // kBusy: the state is kFenced and its detail says why, unless the database has no content yet.
   Status start(Epoch epoch) override;
@@ -23,11 +43,9 @@ class PlainSharing final : public FileSharing {
   void start_evicted(Epoch epoch) override;
   Status restart_missing() REQUIRES(capture_mutex) override;
   Result<bool> follow_file(bool is_patient) override;
-  Status finish_close() override;
-  Status lend_file(const std::function<bool()>& has_tried) override;
+  void wait_until_followable() override { checkpointer_.wait_for_step(); }
   Status take_file_back() REQUIRES(capture_mutex) override;
   Result<bool> take_removal(std::optional<int64_t> seen_ns) REQUIRES(capture_mutex) override;
-  Use probe_use(bool watches) override;
   // Afterwards the database is pinned, or not started, or a replica's already.
   bool change_role_evicted(bool may_be_changed) REQUIRES(capture_mutex) override;
   Status prepare_demotion() REQUIRES(capture_mutex) override;
@@ -81,7 +99,9 @@ class PlainSharing final : public FileSharing {
   Status take_published_commit() REQUIRES(capture_mutex);
   Result<bool> has_published_commit() REQUIRES(capture_mutex);
 
-  Parking parking_{state_, files_, parts_.wal_index, parts_.checkpointer, parts_.replica};
+  const std::shared_ptr<PlainFiles> plain_;
+  Checkpointer checkpointer_{state_, files_, parts_.wal, parts_.applier, plain_->wal_bytes_max};
+  Parking parking_{state_, files_, parts_.wal_index, checkpointer_, parts_.replica, plain_};
   LentFile lent_file_{state_, files_, parts_.recorder};
   bool was_started_ GUARDED_BY(capture_mutex) = false;  // in this run of the node
   std::optional<Overwrite> overwrite_ GUARDED_BY(capture_mutex);

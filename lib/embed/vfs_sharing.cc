@@ -1,10 +1,14 @@
-#include "db/lifecycle/vfs_sharing.h"
+#include "embed/vfs_sharing.h"
 
 #include "db/lifecycle/database_parts.h"
 #include "db/lifecycle/promotion.h"
-#include "db/lifecycle/takeover.h"
+#include "embed/takeover.h"
 
 namespace litefs {
+
+Sharing vfs_sharing() {
+  return {.make = [](DatabaseParts& parts) { return std::make_unique<VfsSharing>(parts); }, .may_be_bypassed = true};
+}
 
 VfsSharing::VfsSharing(DatabaseParts& parts) : FileSharing(parts) {
   if (env_.shares_directory.now)

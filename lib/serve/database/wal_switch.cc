@@ -1,4 +1,4 @@
-#include "db/plain/wal_switch.h"
+#include "serve/database/wal_switch.h"
 
 #include <sys/stat.h>
 
@@ -6,8 +6,8 @@
 #include <chrono>
 
 #include "db/files/open_files.h"
-#include "db/plain/other_engines.h"
 #include "preload/protocol.h"
+#include "serve/database/other_engines.h"
 #include "sqlite/journal.h"
 #include "sqlite/page_checksums.h"
 #include "sqlite/whole_database.h"
@@ -94,14 +94,14 @@ Status WalSwitch::check_lock_directory() {
 
 // Without the library and a busy timeout, a program fails at any lock of the node, and can leave half a schema.
 Status WalSwitch::hold_transactions() {
-  if (!env_.plain->hold_transactions || !settings_.may_switch) return {};
+  if (!plain_.hold_transactions || !settings_.may_switch) return {};
   const Result<DatabaseHeader> header = read_database_header(*file_);
   if (!header.ok() || header.value().is_wal()) return {};
-  if (!TRY(wait_unlocked(kSwitchTries)) && env_.clock.monotonic_ns() < env_.plain->holds_again_ns)
+  if (!TRY(wait_unlocked(kSwitchTries)) && env_.clock.monotonic_ns() < plain_.holds_again_ns)
     return locked_by_connection();
-  held_ = env_.plain->hold_transactions();
+  held_ = plain_.hold_transactions();
   if (!held_ || TRY(wait_unlocked(kHeldTries))) return {};
-  env_.plain->holds_again_ns = env_.clock.monotonic_ns() + kHoldAgainAfterNs;
+  plain_.holds_again_ns = env_.clock.monotonic_ns() + kHoldAgainAfterNs;
   return TRY(file_->is_locked(kReservedByte, 1)) ? locked_by_connection() : Status();
 }
 
