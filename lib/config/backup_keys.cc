@@ -7,22 +7,16 @@
 #include <filesystem>
 
 #include "base/text.h"
-#include "config/former_keys.h"
-#include "config/preview.h"
 #include "tls/secret.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::string_view kFileUrlStart = "file://";
-constexpr const char* kUrlShapes =
-    "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, abs://ACCOUNT@CONTAINER/PREFIX or file:///PATH";
 constexpr size_t kBucketBytesMax = 255;
 // S3's keys have at most 1024 bytes, and ours follow the prefix.
 constexpr size_t kPrefixBytesMax = 800;
 constexpr size_t kBackupKeysBytesMax = 4096;
-constexpr int64_t kBackupIntervalMsMin = 10;
-constexpr int64_t kBackupHourMs = 3'600'000;
 
 Error refused_text(std::string why) { return Error(ErrorCode::kInvalid, std::move(why)); }
 
@@ -186,45 +180,18 @@ Status take_azure_container(const std::string& server, BucketUrl& url) {
       "belongs in backup.endpoint, and a key in backup.account-key");
 }
 
-Result<std::string> parse_printable_word(const std::string& text) {
-  if (std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; })) return text;
-  return refused_text("has blanks, line ends or characters that are not ASCII");
-}
-
-Result<std::string> parse_heartbeat_url(const std::string& text) {
-  if (text.starts_with("http://") || text.starts_with("https://")) return parse_printable_word(text);
-  return refused_text("must begin with http:// or https://");
-}
-
-Result<std::string> parse_sse(const std::string& text) {
-  if (text == "AES256" || text == "aws:kms" || text == "aws:kms:dsse") return text;
-  return refused_text("must be AES256, aws:kms or aws:kms:dsse");
-}
+}  // namespace
 
 Result<std::vector<std::string>> parse_backup_keys(const std::string& text) {
   if (text.starts_with(kBackupKeyVariable)) return refused_text("has the variable's name before the key");
   return parse_secrets(text);
 }
 
-// Such a variable counts also if the configuration's own are not expanded, and `variable` is null.
 std::optional<std::string> backup_variable(const VariableLookup& variable, const char* name) {
   if (variable) return variable(name);
   const char* text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): as for the file's
   return text ? std::optional<std::string>(text) : std::nullopt;
 }
-
-// Whether a name has the words "pr" and a number, as "shop-pr-42" does.
-bool names_pull_request(const std::string& name) {
-  const std::string words = "-" + name + "-";
-  constexpr std::string_view kWord = "-pr-";
-  for (size_t at = words.find(kWord); at != std::string::npos; at = words.find(kWord, at + 1)) {
-    const size_t end = words.find_first_not_of("0123456789", at + kWord.size());
-    if (end != std::string::npos && end > at + kWord.size() && words[end] == '-') return true;
-  }
-  return false;
-}
-
-}  // namespace
 
 Result<std::string> parse_backup_url(const std::string& text) {
   if (std::any_of(text.begin(), text.end(), [](unsigned char c) { return c < ' ' || c == 0x7f; })) {
@@ -244,7 +211,7 @@ Result<std::string> parse_backup_url(const std::string& text) {
     if (directory.empty()) return refused_text("the URL names the root directory");
     return std::string(kFileUrlStart) + directory;
   }
-  const std::string shape = std::string("a backup's URL is ") + kUrlShapes;
+  const std::string shape = std::string("a backup's URL is ") + kBackupUrlShapes;
   if (scheme != text && is_one_word_of(scheme, {"sftp", "webdav", "webdavs", "nats", "oss"})) {
     return refused_text(scheme + ":// is not supported; " + shape);
   }
@@ -349,286 +316,6 @@ Result<std::vector<std::string>> load_backup_keys(FileSystem& files, const Backu
   Result<std::vector<std::string>> keys = parse_backup_keys(std::string(bytes.value().begin(), bytes.value().end()));
   if (!keys.ok()) return keys.error().with_context("backup.key-file " + backup.key_file);
   return keys;
-}
-
-// With LiteFS, `url` is that of its cloud.
-Status BackupKeys::set_url(const std::string& key, const YamlNode& value) {
-  if (!is_for_cloud_) backup_.url = TRY(reader_.parsed(key, value, parse_backup_url));
-  return {};
-}
-
-// An empty value is no seed, so production and its previews can share a file.
-Status BackupKeys::set_seed_url(const std::string& key, const YamlNode& value) {
-  if (!TRY(reader_.text(key, value)).empty()) backup_.seed_url = TRY(reader_.parsed(key, value, parse_backup_url));
-  return {};
-}
-
-Status BackupKeys::set_environment(const std::string& key, const YamlNode& value) {
-  backup_.environment = TRY(reader_.text(key, value));
-  return {};
-}
-
-Status BackupKeys::set_heartbeat_url(const std::string& key, const YamlNode& value) {
-  if (!TRY(reader_.text(key, value)).empty())
-    backup_.heartbeat_url = TRY(reader_.parsed(key, value, parse_heartbeat_url));
-  return {};
-}
-
-Status BackupKeys::set_former_urls(const std::string& key, const YamlNode& value) {
-  if (value.kind != YamlNode::Kind::kList) return reader_.at(value.line, key, "is a list of URLs");
-  for (const YamlNode& item : value.items)
-    backup_.former_urls.push_back(TRY(reader_.parsed(key, item, parse_backup_url)));
-  return {};
-}
-
-template <std::string S3Options::*field, Result<std::string> (*parse)(const std::string&)>
-Status BackupKeys::set_text(const std::string& key, const YamlNode& value) {
-  if (!TRY(reader_.text(key, value)).empty()) backup_.s3.*field = TRY(reader_.parsed(key, value, parse));
-  return {};
-}
-
-template <std::string AzureOptions::*field, Result<std::string> (*parse)(const std::string&)>
-Status BackupKeys::set_azure_text(const std::string& key, const YamlNode& value) {
-  if (!TRY(reader_.text(key, value)).empty()) backup_.azure.*field = TRY(reader_.parsed(key, value, parse));
-  return {};
-}
-
-Status BackupKeys::set_switch(const std::string& key, const YamlNode& value) {
-  const bool on = TRY(reader_.parsed(key, value, parse_bool));
-  if (key == "backup.path-style") backup_.s3.path_style = on;
-  if (key == "backup.instance-role") backup_.s3.uses_instance_role = on;
-  if (key == "backup.hide-credentials") backup_.s3.hides_credentials = on;
-  if (key == "backup.restore-if-empty") backup_.restores_if_empty = on;
-  return {};
-}
-
-Status BackupKeys::set_key(const std::string& key, const YamlNode& value) {
-  std::string joined = value.kind == YamlNode::Kind::kList ? "" : TRY(reader_.text(key, value));
-  for (const YamlNode& item : value.items) joined += TRY(reader_.text(key, item)) + ",";
-  const Result<std::vector<std::string>> keys = parse_backup_keys(joined);
-  if (!keys.ok()) return reader_.at(value.line, key, keys.error().message());
-  backup_.keys = keys.value();
-  return {};
-}
-
-Status BackupKeys::set_key_file(const std::string& key, const YamlNode& value) {
-  const std::string path = TRY(reader_.text(key, value));
-  if (path.empty()) return reader_.at(value.line, key, "is empty; it names a file");
-  // Each message about the file would repeat its name.
-  if (path.find_first_of("./") == std::string::npos && parse_secrets(path).ok()) {
-    return reader_.at(value.line, key, "must name a file, but this looks like a key; that belongs in backup.key");
-  }
-  backup_.key_file = reader_.absolute(path);
-  return {};
-}
-
-Status BackupKeys::set_ca_file(const std::string& key, const YamlNode& value) {
-  const std::string path = TRY(reader_.text(key, value));
-  if (!path.empty()) backup_.s3.ca_file = reader_.absolute(path);
-  return {};
-}
-
-Status BackupKeys::set_duration(const std::string& key, const YamlNode& value) {
-  const int64_t ms = TRY(reader_.parsed(key, value, parse_duration_ms));
-  if (key == "backup.interval") {
-    if (ms < kBackupIntervalMsMin || ms > kBackupHourMs) return reader_.at(value.line, key, "must be 10ms to 1h");
-    backup_.interval_ms = ms;
-  } else if (key == "backup.retention") {
-    if (ms < 1000) return reader_.at(value.line, key, "is under one second; to keep everything, write 36500d");
-    backup_.retention_ms = ms;
-  } else if (key == "backup.heartbeat-interval") {
-    if (ms < 1000) return reader_.at(value.line, key, "is under one second");
-    backup_.heartbeat_ms = ms;
-  } else {
-    if (ms > kBackupHourMs) return reader_.at(value.line, key, "is over 1h");
-    backup_.stop_timeout_ms = ms;
-  }
-  return {};
-}
-
-// To start without the backups that a file asks for would be found out too late.
-Status BackupKeys::set_type(const std::string& key, const YamlNode& value) {
-  const std::string type = TRY(reader_.text(key, value));
-  if (type == "file" || type.empty()) return {};
-  if (is_for_cloud_) {
-    return reader_.at(value.line, key, std::string("the service LiteFS Cloud has ended; ") + kInPlaceOfCloud);
-  }
-  return reader_.at(value.line, key, "'" + type + "' is not file; remove this key, as backup.url names the store");
-}
-
-Status BackupKeys::set_path(const std::string& key, const YamlNode& value) {
-  const std::string path = TRY(reader_.text(key, value));
-  if (path.empty() || is_for_cloud_) return {};
-  const Result<std::string> url = parse_backup_url(std::string(kFileUrlStart) + reader_.absolute(path));
-  if (!url.ok()) return reader_.at(value.line, key, url.error().message());
-  backup_.url = url.value();
-  reader_.remark(ConfigFinding::Severity::kNote, key,
-                 "is taken as backup.url: " + backup_.url + "; what LiteFS has stored there cannot be read");
-  return {};
-}
-
-Status BackupKeys::take_cloud_key(const std::string& key, const YamlNode&) {
-  if (!is_for_cloud_) reader_.remark(ConfigFinding::Severity::kNote, key, "has no effect: it was for LiteFS Cloud");
-  return {};
-}
-
-const std::vector<BackupKeys::Key>& BackupKeys::keys() {
-  static const std::vector<Key> kKeys = {
-      {"backup.url", &BackupKeys::set_url},
-      {"backup.seed-from", &BackupKeys::set_seed_url},
-      {"backup.environment", &BackupKeys::set_environment},
-      {"backup.former-urls", &BackupKeys::set_former_urls},
-      {"backup.endpoint", &BackupKeys::set_text<&S3Options::endpoint, parse_s3_endpoint>},
-      {"backup.region", &BackupKeys::set_text<&S3Options::region, parse_s3_region>},
-      {"backup.access-key-id", &BackupKeys::set_text<&S3Options::access_key_id, parse_printable_word>},
-      {"backup.secret-access-key", &BackupKeys::set_text<&S3Options::secret_access_key, parse_printable_word>},
-      {"backup.profile", &BackupKeys::set_text<&S3Options::profile, parse_printable_word>},
-      {"backup.path-style", &BackupKeys::set_switch},
-      {"backup.ca-file", &BackupKeys::set_ca_file},
-      {"backup.instance-role", &BackupKeys::set_switch},
-      {"backup.hide-credentials", &BackupKeys::set_switch},
-      {"backup.sse", &BackupKeys::set_text<&S3Options::sse, parse_sse>},
-      {"backup.sse-kms-key-id", &BackupKeys::set_text<&S3Options::sse_kms_key_id, parse_printable_word>},
-      {"backup.account-name", &BackupKeys::set_azure_text<&AzureOptions::account_name, parse_azure_account>},
-      {"backup.account-key", &BackupKeys::set_azure_text<&AzureOptions::account_key, parse_azure_key>},
-      {"backup.sas-token", &BackupKeys::set_azure_text<&AzureOptions::sas_token, parse_sas_token>},
-      {"backup.key", &BackupKeys::set_key},
-      {"backup.key-file", &BackupKeys::set_key_file},
-      {"backup.interval", &BackupKeys::set_duration},
-      {"backup.retention", &BackupKeys::set_duration},
-      {"backup.stop-timeout", &BackupKeys::set_duration},
-      {"backup.heartbeat-url", &BackupKeys::set_heartbeat_url},
-      {"backup.heartbeat-interval", &BackupKeys::set_duration},
-      {"backup.restore-if-empty", &BackupKeys::set_switch},
-      {"backup.type", &BackupKeys::set_type},
-      {"backup.path", &BackupKeys::set_path},
-      {"backup.cluster", &BackupKeys::take_cloud_key},
-      {"backup.auth-token", &BackupKeys::take_cloud_key},
-  };
-  return kKeys;
-}
-
-bool BackupKeys::is_switched_off(const YamlNode& section) {
-  const YamlNode* type = section.find("type");
-  if (!type) return false;
-  const auto text_of = [&](const YamlNode* value) {
-    const Result<std::string> text = value ? reader_.text("backup", *value) : std::string();
-    return text.ok() ? text.value() : "";
-  };
-  is_for_cloud_ = text_of(type) == "litefs-cloud";
-  if (!type->text.empty() || parse_backup_url(text_of(section.find("url"))).ok()) return false;
-  reader_.remark(ConfigFinding::Severity::kNote, "backup", "has an empty type, so no backups are made");
-  return true;
-}
-
-void BackupKeys::wrong(const std::string& key, const std::string& why) {
-  if (!reader_.is_wrong(key)) reader_.report(reader_.at(reader_.line_of(has(key) ? key : "backup"), key, why));
-}
-
-void BackupKeys::finish(const std::map<std::string, std::string>& values) {
-  const auto is_given = [&](const Key& key) { return has(key.name); };
-  if (reader_.is_wrong("backup.type") || std::none_of(keys().begin(), keys().end(), is_given)) return;
-  finish_place();
-  if (!backup_.seed_url.empty()) finish_seed();
-  if (reader_.knows_variables()) finish_environment();
-  if (backup_.is_on()) note_idle_keys(values);
-  if (store_kind_of(backup_.url) == StoreKind::kS3) finish_credentials();
-  finish_key(values);
-}
-
-void BackupKeys::finish_place() {
-  if (reader_.is_wrong("backup.url") || reader_.is_wrong("backup.path")) return;
-  if (has("backup.url") && has("backup.path")) return wrong("backup.path", "excludes backup.url");
-  const std::string key = has("backup.path") ? "backup.path" : "backup.url";
-  if (!backup_.is_on()) {
-    return wrong(key, has(key) ? "is empty, or its variable is; without a backup, leave the section out"
-                               : std::string("is missing; it names the store, as ") + kUrlShapes);
-  }
-  const std::string directory = backup_directory_of(backup_.url);
-  if (directory.empty()) return;
-  for (const auto& [name, other] : {std::pair{"data.dir", options_.data_dir}, {"fuse.dir", options_.fuse_dir}}) {
-    if (other.empty() || !is_inside(directory, other)) continue;
-    const std::string place = std::string(name) + ", " + other;
-    wrong(key, (directory + " lies in ").append(place) + "; name a directory apart, best on another disk");
-  }
-}
-
-// A platform may give a preview the file and the variables of production, and so its backup's URL and its name.
-void BackupKeys::finish_environment() {
-  const auto value = [this](const char* name) {
-    return backup_variable(reader_.context().variable, name).value_or("");
-  };
-  const std::string railway = value("RAILWAY_ENVIRONMENT_NAME"), fly = value("FLY_APP_NAME");
-  const std::string coolify = value("COOLIFY_CONTAINER_NAME");
-  const bool is_render = value("RENDER") == "true";
-  const bool is_preview = (is_render && value("IS_PULL_REQUEST") == "true") || !value("HEROKU_PR_NUMBER").empty() ||
-                          names_pull_request(railway) || names_pull_request(fly) || names_pull_request(coolify);
-  const bool is_on_platform = is_render || !value("DYNO").empty() || !fly.empty() || !coolify.empty();
-  const auto completed = [&](const std::string& name) -> std::string {
-    if (is_preview && !name.starts_with(kPreviewEnvironment)) return kPreviewEnvironment;
-    if (!name.empty()) return name;
-    return railway.empty() && is_on_platform ? "production" : railway;
-  };
-  const std::string given = value("LITEFS_ENVIRONMENT");
-  const bool has_own_name = !backup_.environment.empty() && !given.starts_with(kPreviewEnvironment);
-  backup_.environment = completed(has_own_name ? backup_.environment : given);
-  // A platform calls staging "production" too, so its name counts only together with the application's own.
-  const std::string application = fly + value("RENDER_SERVICE_ID") + value("HEROKU_APP_NAME") +
-                                  value("RAILWAY_SERVICE_ID") + value("COOLIFY_RESOURCE_UUID");
-  if (given.empty() && application.empty()) return;
-  std::string& deployed = backup_.deploy_environment = completed(given);
-  if (deployed != backup_.environment) deployed += "/" + backup_.environment;
-  if (given.empty()) deployed += " of " + application;
-}
-
-void BackupKeys::finish_seed() {
-  if (backup_.seed_url == backup_.url)
-    wrong("backup.seed-from",
-          "is the same as backup.url, so this node would write there; give backup.url a new prefix");
-  if (has("backup.restore-if-empty") && !backup_.restores_if_empty)
-    wrong("backup.restore-if-empty", "is always true with backup.seed-from");
-  backup_.restores_if_empty = true;
-}
-
-void BackupKeys::note_idle_keys(const std::map<std::string, std::string>& values) {
-  const StoreKind kind = store_kind_of(backup_.url);
-  const std::string store =
-      kind == StoreKind::kDirectory ? "a directory" : backup_.url.substr(0, backup_.url.find("//") + 2);
-  const auto note = [&](std::initializer_list<const char*> keys) {
-    for (const char* key : keys) {
-      if (values.contains(key)) reader_.remark(ConfigFinding::Severity::kNote, key, "has no effect on " + store);
-    }
-  };
-  if (kind == StoreKind::kDirectory) note({"backup.endpoint"});
-  if (kind != StoreKind::kS3) {
-    note({"backup.region", "backup.access-key-id", "backup.secret-access-key", "backup.profile", "backup.path-style",
-          "backup.ca-file", "backup.instance-role", "backup.sse", "backup.sse-kms-key-id"});
-  }
-  if (kind != StoreKind::kAzure) note({"backup.account-name", "backup.account-key", "backup.sas-token"});
-}
-
-void BackupKeys::finish_credentials() {
-  if (reader_.is_wrong("backup.access-key-id") || reader_.is_wrong("backup.secret-access-key")) return;
-  const S3Options& s3 = backup_.s3;
-  if (!s3.sse_kms_key_id.empty() && !s3.sse.starts_with("aws:kms"))
-    wrong("backup.sse-kms-key-id", "needs backup.sse: aws:kms");
-  if (s3.access_key_id.empty() != s3.secret_access_key.empty()) {
-    wrong(s3.access_key_id.empty() ? "backup.access-key-id" : "backup.secret-access-key",
-          "is missing; access-key-id and secret-access-key belong together");
-  } else if (!s3.access_key_id.empty() && !s3.profile.empty()) {
-    wrong("backup.profile", "excludes backup.access-key-id");
-  }
-}
-
-void BackupKeys::finish_key(const std::map<std::string, std::string>& values) {
-  // Elsewhere an absent value leaves the default. Here that would upload plain text, if a variable is empty by mistake.
-  for (const char* key : {"backup.key", "backup.key-file"}) {
-    if (has(key) && !values.contains(key)) wrong(key, "is empty, or its variable is");
-  }
-  if (has("backup.key") && has("backup.key-file")) wrong("backup.key-file", "excludes backup.key");
-  if (has("backup.key") || has("backup.key-file") || !reader_.knows_variables()) return;
-  const Status taken = take_backup_key_variable(reader_.context().variable, backup_);
-  if (!taken.ok()) wrong("backup.key", taken.error().message());
 }
 
 }  // namespace litefs

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/result.h"
+#include "config/key_parsers.h"
 
 namespace litefs {
 
@@ -54,7 +56,7 @@ struct DurabilityOptions {
   };
   Durability otherwise{};
   std::vector<Rule> rules{};  // the first that matches a database's name counts
-  bool has_derived_level = false;  // the level is the set-up's default (durability_keys.h)
+  bool has_derived_level = false;      // the level is the set-up's default (finish_durability_keys())
   bool is_single_with_bucket = false;  // no other node takes over, and writes wait only for the backup
   // The proxy holds its responses (node/output_gate.h), and an embedded node's commits wait without the write lock.
   bool at_response = false;
@@ -64,6 +66,11 @@ struct DurabilityOptions {
   // The set-up allows for programs without the preloaded library, whose commits cannot wait. They get no warning.
   bool expects_unguarded = false;
   bool refuses_unguarded = false;  // where commits wait, `litefs serve` lets only the preloaded library write
+
+  // What durability.at and durability.unguarded-writers say, if they are set. The flags above follow from them.
+  enum class At { kCommit, kGroup, kResponse };
+  std::optional<At> given_at{};
+  std::optional<bool> given_refuses_unguarded{};
 
   // What the database's commits have reached when they are confirmed.
   const Durability& wanted_of(const std::string& name) const;
@@ -81,6 +88,61 @@ struct DurabilityOptions {
     return has_level(Durability::Level::kReplicas) || has_level(Durability::Level::kQuorum) || has_backup_level();
   }
 };
+
+namespace parser {
+// Passes the last part of the key's name, such as "timeout", to Durability::set().
+Status durability_setting(const KeyValue& value, Durability& durability);
+Status durability_rules(const KeyValue& value, DurabilityOptions& durability);
+}  // namespace parser
+
+void add_durability_keys(auto& keys, DurabilityOptions& durability) {
+  Durability& all = durability.otherwise;
+  keys.add("durability.level", all, parser::durability_setting,
+           "What a write waits for: nothing (`async`), a majority (`quorum`), or the store of `backup.url` (`backup`; "
+           "with raft, etcd or Consul also a majority). With the lease in the bucket, `standby-or-backup` takes the "
+           "other candidates or the store, whichever is first. `failover` is a `quorum` that, with etcd or Consul, "
+           "goes on with a single candidate. By default a failover loses no acknowledged write, and a single node "
+           "waits for its backup only if its databases are on tmpfs, overlayfs or a Kubernetes `emptyDir`.")
+      .needs_value()
+      .derived_default("derived from the set-up");
+  keys.add("durability.replicas", all, parser::durability_setting,
+           "In place of `level`: the number of replicas that a commit waits for.")
+      .needs_value();
+  keys.add("durability.durable", all.durable,
+           "Counts a node only after it has fsynced the transaction. With `false`, a power cut on several nodes can "
+           "lose acknowledged writes.")
+      .needs_value();
+  keys.add("durability.timeout", all, parser::durability_setting,
+           "How long a commit or a response waits while no data moves.")
+      .default_text(parser::Duration::print(all.timeout_ms))
+      .needs_value();
+  keys.add("durability.on-timeout", all, parser::durability_setting,
+           "After the timeout the commit fails (`refuse`) or succeeds (`async`).")
+      .default_text(all.falls_back ? "async" : "refuse")
+      .needs_value();
+  // A rule inherits the keys that it leaves out, so the rules are read last.
+  keys.add("durability.databases", durability, parser::durability_rules,
+           "A list of overrides, each with `match: PATTERN` and any of `level`, `replicas`, `durable`, `timeout` and "
+           "`on-timeout`.")
+      .needs_value()
+      .deferred();
+  keys.add("durability.unguarded-writers", durability.given_refuses_unguarded, parser::Choice{{"allow", "refuse"}},
+           "What `litefs serve` does with programs that lack the preloaded library, in a database whose commits wait. "
+           "With `refuse` they cannot write. With `allow` their commits run ahead by a few round trips.")
+      .needs_value()
+      .derived_default(
+          "`allow` behind the proxy, on a single node with a bucket, and with `at: response`; otherwise `refuse`");
+  keys.add("durability.at", durability.given_at, parser::Choice{{"commit", "group", "response"}},
+           "`COMMIT` waits with each value. With `group` the proxy also holds its responses, and the commits of an "
+           "embedded node share round trips. `response` also lets connections with `synchronous=NORMAL` or `OFF` run "
+           "ahead, behind the proxy or on a single node with a bucket.")
+      .needs_value()
+      .derived_default("`response` behind the proxy, and with the levels that name the backup; otherwise `commit`");
+}
+
+// Derives the defaults from the rest of the configuration, and reports keys that do not fit. For example, a raft
+// cluster gets the level `quorum`. Call it when the lease, the directories, the proxy and the backup are final.
+void finish_durability_keys(ValueReader& reader, Options& options);
 
 // Why a node with the static lease refuses kQuorum.
 inline constexpr const char* kQuorumNeedsVoters =

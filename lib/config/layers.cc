@@ -1,9 +1,11 @@
 #include "config/layers.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "config/former_keys.h"
+#include "config/key_table.h"
 
 namespace litefs {
 namespace {
@@ -55,10 +57,11 @@ void set_lines(YamlNode& node, int line) {
 }  // namespace
 
 bool is_section_key(const std::string& key) {
-  static const std::vector<std::string>& names = *new std::vector(configuration_keys());
   const std::string prefix = key + ".";
   return std::ranges::any_of(kFormerKeys, [&](const FormerKey& former) { return former.name.starts_with(prefix); }) ||
-         std::ranges::any_of(names, [&](const std::string& name) { return name.starts_with(prefix); });
+         std::ranges::any_of(key_references(), [&](const KeyReference& known) {
+           return std::string_view(known.name).starts_with(prefix);
+         });
 }
 
 void lay_over(YamlNode& root, const YamlNode& top) {
@@ -75,7 +78,7 @@ void ConfigLayers::apply_settings(YamlNode& root) const {
     YamlNode top;
     top.entries.push_back({setting.key, 0, setting.value.value_or(YamlNode())});
     set_lines(top, ++line);
-    const bool is_known = is_section_key(setting.key) || std::ranges::count(configuration_keys(), setting.key) != 0;
+    const bool is_known = is_section_key(setting.key) || find_key(setting.key);
     setting.value || !is_known ? lay_over(root, top) : erase_key(root, setting.key);
   }
 }

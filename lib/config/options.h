@@ -1,7 +1,7 @@
 // A node's configuration: the file litefs.yml, checked whole before anything starts.
 //
 // Keys are LiteFS's own where the meaning is the same, so that its users' files work; any other key is an error with
-// its line. The tables of keys are in options.cc and the *_keys.cc (for readers: docs/reference/configuration.md).
+// its line. Each key has one row, in the header that declares its field. key_parsers.h explains the rows.
 // `$NAME` and `${…}` are replaced by values.h's rules before the YAML is read, as LiteFS does it.
 //
 // What is checked: types and values, keys given twice, and that the keys fit each other. What is not: anything that
@@ -15,17 +15,19 @@
 #include <string>
 #include <vector>
 
-#include "base/file_choice.h"
-#include "base/glob.h"
 #include "base/log.h"
 #include "base/result.h"
+#include "config/application_options.h"
 #include "config/backup_options.h"
 #include "config/changes_options.h"
 #include "config/durability.h"
 #include "config/files_options.h"
+#include "config/key_parsers.h"
 #include "config/lease_options.h"
+#include "config/program_options.h"
 #include "config/proxy_options.h"
 #include "config/values.h"
+#include "env/net/address.h"
 #include "tls/security_options.h"
 
 namespace litefs {
@@ -47,103 +49,11 @@ enum class OtherFiles {
 // Which version a start takes if a database's file and its backup have both changed (node/authority/found_file.h).
 enum class OnConflict { kRefuse, kFile, kBackup };
 
-// Whether the kernel reads and writes the real files behind the mount by itself (docs/internals/fuse.md section 1).
-enum class Passthrough {
-  kAuto,  // where the kernel and the node's privileges allow it
-  kOn,    // the node does not start without it
-  kOff,
-};
-
 // Which clients may use /import, /export, /promote and /handoff on the node's port.
 enum class HttpControl {
   kAll,
   kLocal,  // those on a loopback address
   kNone,
-};
-
-// When a command that has ended is started again.
-enum class ExecRestart {
-  kNever,
-  kOnFailure,
-  kAlways,
-  kIfKilled,  // only after SIGKILL; no key sets it
-};
-
-// The default stop-timeout of a command that runs on the primary alone. A handoff waits for so long.
-inline constexpr int64_t kPrimaryStopTimeoutMs = 10'000;
-
-struct ExecCommand {
-  std::vector<std::string> argv;  // at least one
-  bool if_candidate = false;      // skipped on a node with lease.candidate false
-  bool if_primary = false;        // runs while the node is the primary. Such commands are the last ones
-  ExecRestart restart = ExecRestart::kNever;
-  int64_t restart_delay_ms = 1000;    // the first pause; it doubles while the command keeps ending soon
-  int64_t stop_timeout_ms = 300'000;  // from the signal to stop until the command is killed
-};
-
-// How the node watches its application (node/failover/application_fitness.h, standby_server.h).
-struct ApplicationOptions {
-  static constexpr size_t kComparedMax = 16;
-
-  // With the standbys (tools/daemon/installation_survey.h). Nothing: the node finds the paths itself.
-  std::optional<std::vector<std::string>> compared{};
-  HostPort health_address{};
-  bool has_health_host = true;  // else the URL is only a path
-  std::string health_path{};           // with its query; empty: there is no health URL
-  int64_t health_timeout_ms = 30'000;  // without a good answer, until the application counts as failed
-  int64_t start_timeout_ms = 300'000;  // the same before its first good answer
-  int64_t deploy_timeout_ms = 60'000;  // the same in a handoff that can be taken back. A given start-timeout sets it
-  int64_t freeze_timeout_ms = 30'000;  // from the lease's end until a frozen application is killed; 0: it is not frozen
-};
-
-// What only `litefs serve` heeds: applications open the plain files in DATA/db.
-struct ServeOptions {
-  bool is_on = false;                           // set by the command, not by a key
-  bool switches_to_wal = true;                  // else a database in a rollback mode is not replicated
-  bool preloads = false;                        // commits need the node, even if they wait for no replica
-  bool offers_preload = true;                   // commands get the preloaded library also where they do not need it
-  bool may_trace = true;                        // as in tools/daemon/application_tracer.h
-  uint64_t wal_bytes_max = uint64_t{64} << 20;  // from here on writers wait for a checkpoint
-  // The application's own directory, to which DATA/db leads. Empty: the databases are in DATA/db itself.
-  std::string dir{};
-  FileChoice choice{};
-  bool is_restore_asked = false;       // by Litestream's restore-if-db-not-exists, for one of several stores
-  bool waits_for_predecessor = false;  // `exec` runs while another node still has the databases
-};
-
-// Whom the program becomes (tools/daemon/privileges.h). Each part is a name or a number.
-struct UserOptions {
-  std::string name{};   // empty: it stays who it is
-  std::string group{};  // empty: the user's groups
-};
-
-// The Service that is to lead to the primary (tools/daemon/primary_service.h).
-struct KubernetesOptions {
-  std::string primary_service{};  // its name; empty: none
-  std::string account_dir{};      // with the files of the pod's service account; empty: where Kubernetes puts them
-};
-
-// What only the program `litefs` heeds, and a node in an application does not.
-struct ProgramOptions {
-  bool exit_on_error = true;  // else a process that could not start stays until a signal comes
-  bool skip_sync = false;     // exec does not wait until a replica has what its primary has
-  bool fuse_debug = false;    // each request of the kernel is logged
-  Passthrough fuse_passthrough = Passthrough::kAuto;
-  ServeOptions serve{};
-  FilesOptions files{};
-  UserOptions user{};
-  KubernetesOptions kubernetes{};
-  bool log_json = false;
-  std::string trace_path{};  // of a file that gets the log at level debug; empty: none
-  uint64_t trace_bytes_max = uint64_t{64} << 20;
-  uint32_t trace_files_max = 8;  // full ones that are kept
-};
-
-// It has over 25 fields: most keys of the file have one.
-struct ReplicaWrites {
-  bool forwards = false;
-  DatabaseFilter writers{};  // of host names: the replicas that may write, while this node is the primary
-  int64_t turn_max_ms = 300'000;
 };
 
 // Which of the settings that a data directory remembers the configuration names (node/cluster/stored_settings.h).
@@ -157,15 +67,8 @@ struct NamedSettings {
   bool is_guest() const { return !lease && !role && !cluster && !durability; }
 };
 
-struct Options {
-  std::string fuse_dir;  // absolute, as data_dir; neither lies in the other. Empty: no mount
-  bool fuse_allow_other = false;
-  // The mount's owner, and that of databases which come from the primary; nothing: as DATA/db is.
-  std::optional<uint32_t> fuse_uid;
-  std::optional<uint32_t> fuse_gid;
-  std::optional<uint32_t> fuse_mode;  // of the mount; nothing: 0777 where others may use it
-  ReplicaOpen fuse_replica_open = ReplicaOpen::kAuto;
-  OtherFiles fuse_other_files = OtherFiles::kRefuse;
+struct Options : RoleOptions {
+  // What every node uses, also inside an application.
 
   std::string data_dir;
   int64_t retention_ms = 24LL * 3600 * 1000;
@@ -185,32 +88,123 @@ struct Options {
   SecurityOptions security;
 
   LeaseOptions lease;
-  // Whether this node may be the primary. With the static lease the one candidate is it.
-  bool candidate = true;
-  // The static lease has lease.advertise-url and no lease.candidate. The node that the URL leads to is the candidate.
-  bool is_candidate_by_url = false;
   NamedSettings named;
-  std::string hostname;  // what other nodes call this one; never empty
-  HostPort primary;      // lease.advertise-url: where this node is reached; with the static lease, the primary
-  // How long a starting replica waits for a primary that cannot be reached before it shows what it last had from it.
-  int64_t primary_wait_ms = 5000;
-
-  DatabaseFilter filter;
-  std::string source_url;  // of the node that this one follows in place of the primary; empty: none
-  ReplicaWrites replica_writes;
   DurabilityOptions durability;
   BackupOptions backup;
+  ChangesOptions changes;
 
   LogLevel log_level = LogLevel::kInfo;
+  bool has_debug_switch = false;  // `log.debug: true`; `log_level` has the result
   bool log_timestamps = true;
-  ProgramOptions program;
-  ChangesOptions changes;
-  ProxyOptions proxy;  // a node in an application runs none
 
+  // What the program `litefs` adds: the mount, the proxy and the application.
+
+  std::string fuse_dir;  // absolute, as data_dir; neither lies in the other. Empty: no mount
+  bool fuse_allow_other = false;
+  // The mount's owner, and that of databases which come from the primary; nothing: as DATA/db is.
+  std::optional<uint32_t> fuse_uid;
+  std::optional<uint32_t> fuse_gid;
+  std::optional<uint32_t> fuse_mode;  // of the mount; nothing: 0777 where others may use it
+  ReplicaOpen fuse_replica_open = ReplicaOpen::kAuto;
+  OtherFiles fuse_other_files = OtherFiles::kRefuse;
+
+  ProgramOptions program;
+  ProxyOptions proxy;
   // Run in order once the databases are readable; each but the last must succeed before the next one starts.
   std::vector<ExecCommand> exec;
   ApplicationOptions application;
 };
+
+inline constexpr const char* kDefaultFuseDir = "/litefs";
+inline constexpr const char* kDefaultDataDir = "/var/lib/litefs";
+
+namespace parser {
+// Any directory but the root, as an absolute path.
+Status node_directory(const KeyValue& value, std::string& directory);
+Status http_address(const KeyValue& value, Options& options);
+}  // namespace parser
+
+void add_data_keys(auto& keys, Options& options) {
+  constexpr parser::Duration kSecondsOrOff{
+      .min_ms = 1000, .allows_zero = true, .error = "is under one second; 0 switches it off"};
+  keys.add("data.dir", options.data_dir, parser::node_directory,
+           "Where the node stores its data. It must not be inside `fuse.dir`, or contain it.")
+      .in_litefs()
+      .default_text(options.data_dir.empty() ? kDefaultDataDir : options.data_dir)
+      .needs_value()
+      .default_exception("with `serve.databases` or `serve.dir`, beside the databases");
+  keys.add("data.retention", options.retention_ms, parser::Duration{},
+           "How long the change log is kept, such as `10m` or `1h30m`.")
+      .in_litefs();
+  keys.add("data.retention-size", options.retention_bytes, parser::Size{},
+           "The size limit of each database's change log.")
+      .derived_default("4 times the database's size; at least `4MB`, at most `1GB`");
+  keys.add("data.retention-monitor-interval", options.retention_monitor_interval_ms,
+           parser::Duration{.min_ms = 1000, .error = "is under one second"},
+           "How often `data.retention` and `data.retention-size` are applied; at least one second.")
+      .in_litefs();
+  keys.add("data.deleted-retention", options.deleted_retention_ms, parser::Duration{},
+           "How long the last state of a deleted database is kept. `0s` keeps none.");
+  keys.add("data.deleted-retention-size", options.deleted_retention_bytes, parser::Size{},
+           "The size limit of the last states of all deleted databases together.");
+  keys.add("data.verify-interval", options.verify_interval_ms, kSecondsOrOff,
+           "How often all pages are verified in the background. `0` means never.");
+  keys.add("data.disk-timeout", options.disk_timeout_ms, kSecondsOrOff,
+           "How long a write may stand still before the disk counts as hung. Raise it if snapshots freeze the file "
+           "system for longer. `0` turns off all checks of the disk.");
+  keys.add("data.on-conflict", options.on_conflict, parser::Choice{{"refuse", "file", "backup"}},
+           "What a start does if a database's file and its backup have both changed: `refuse`, or go on from the "
+           "`file` or from the `backup`.");
+}
+
+void add_http_keys(auto& keys, Options& options) {
+  keys.add("http.addr", options, parser::http_address,
+           "The port for replication and the HTTP API. `127.0.0.1:20202` listens on one address. `0.0.0.0` means all "
+           "addresses, including IPv6. `none` opens no port, and is the default for a node that has neither peers nor "
+           "a secret. Beyond loopback the node needs a secret.")
+      .in_litefs()
+      .default_text(options.listen.text());
+  keys.add("http.peers", options.takes_peers,
+           "Whether other nodes may replicate through the port of `http.addr`. `false`, like `http.addr: none`, goes "
+           "only with the leases `static` and `bucket`.");
+  keys.add("http.control", options.http_control, parser::Choice{{"all", "local", "none"}},
+           "Who may use the routes that control the node or give out its data, such as `/import`, `/export` and "
+           "`/promote`: `all`, `local` (loopback clients) or `none`.")
+      .needs_value();
+}
+
+void add_log_keys(auto& keys, Options& options) {
+  keys.add("log.level", options.log_level, parser::Choice{{"debug", "info", "warn", "error"}},
+           "`debug`, `info`, `warn` or `error`.");
+  keys.add("log.debug", options.has_debug_switch, "`true` is the same as `log.level: debug`.").in_litefs();
+  keys.add("log.timestamp", options.log_timestamps, "Begins each log line with the time.").in_litefs();
+}
+
+void add_mount_keys(auto& keys, Options& options) {
+  keys.add("fuse.dir", options.fuse_dir, parser::node_directory,
+           "The mount point, where applications open their databases. It must be empty, and is created if it is "
+           "missing.")
+      .in_litefs()
+      .default_text(options.fuse_dir.empty() ? kDefaultFuseDir : options.fuse_dir)
+      .needs_value();
+  keys.add("fuse.allow-other", options.fuse_allow_other, "Lets users other than the node's own user access the mount.")
+      .in_litefs();
+  keys.add("fuse.uid", options.fuse_uid, parse_owner_id,
+           "The numeric user that owns the mount and, on a replica, its databases. If unset, databases have the same "
+           "owner as on the primary.")
+      .derived_default("the owner of `data.dir/db`");
+  keys.add("fuse.gid", options.fuse_gid, parse_owner_id,
+           "The numeric group that owns the mount and, on a replica, its databases. If unset, databases have the same "
+           "group as on the primary.")
+      .derived_default("the group of `data.dir/db`");
+  keys.add("fuse.mode", options.fuse_mode, parse_file_mode, "The permissions of the mount's root directory.")
+      .derived_default("`0777` with `allow-other`");
+  keys.add("fuse.replica-open", options.fuse_replica_open, parser::Choice{{"auto", "readonly", "writable", "guarded"}},
+           "How a replica answers a read-write open. `readonly` makes SQLite open the database read-only. `writable` "
+           "and `guarded` allow the open and refuse the write.");
+  keys.add("fuse.other-files", options.fuse_other_files, parser::Choice{{"refuse", "local"}},
+           "What to do with files that are not databases: `refuse` them, or keep them `local` to this node.");
+}
 
 // What a configuration may refer to outside of itself.
 struct OptionsContext {

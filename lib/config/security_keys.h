@@ -1,44 +1,34 @@
-// The keys of litefs.yml below `security`, LITEFS_SECRET and LITEFS_INSECURE. The files that they name are read by the
-// node, so a command needs no right to them. Thread rule: one thread.
+// The parsers and checks of the keys below `security`, whose rows are in tls/security_options.h, and the variables
+// LITEFS_SECRET and LITEFS_INSECURE. Only the node opens the files that the keys name, so a command needs no permission
+// to read them. Thread rule: any thread.
 #pragma once
 
+#include <optional>
+#include <string>
 #include <vector>
 
-#include "config/value_reader.h"
+#include "base/result.h"
+#include "config/key_parsers.h"
+#include "config/options.h"
+#include "tls/security_options.h"
 
 namespace litefs {
 
 inline constexpr const char* kInsecureVariable = "LITEFS_INSECURE";
 
-class SecurityKeys {
- public:
-  struct Key {
-    const char* name;
-    Status (SecurityKeys::*set)(const std::string& key, const YamlNode& value);
-  };
-  static const std::vector<Key>& keys();
-
-  SecurityKeys(ValueReader& reader, Options& options) : reader_(reader), security_(options.security) {}
-  // When all keys have been read: reports those that do not fit each other. `values` has the keys that are given.
-  void finish(const std::map<std::string, std::string>& values);
-
- private:
-  Status set_secret(const std::string& key, const YamlNode& value);
-  template <std::string SecurityOptions::*field>
-  Status set_file(const std::string& key, const YamlNode& value);
-  template <std::vector<std::string> SecurityOptions::*field>
-  Status set_names(const std::string& key, const YamlNode& value);
-  template <bool SecurityOptions::*field>
-  Status set_switch(const std::string& key, const YamlNode& value);
-  void wrong(const std::string& key, const std::string& why);
-
-  ValueReader& reader_;
-  SecurityOptions& security_;
+// The argument of add_security_keys().
+struct SecurityParsers {
+  static Status secrets(const KeyValue& value, std::vector<std::string>& field);
+  static Status file(const KeyValue& value, std::string& field);
+  static Status host_names(const KeyValue& value, std::vector<std::string>& field);
 };
+
+// Takes the defaults from the two variables, and reports keys that do not fit each other.
+void finish_security_keys(ValueReader& reader, SecurityOptions& security);
 
 // The value of LITEFS_SECRET in this process's environment.
 std::optional<std::string> secret_in_environment();
-// Takes that value, unless the options have a secret.
+// Takes `value` as the secret, unless the options have a secret.
 Status take_secret_variable(const std::optional<std::string>& value, SecurityOptions& security);
 
 }  // namespace litefs

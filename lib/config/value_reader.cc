@@ -4,6 +4,7 @@
 #include <charconv>
 #include <filesystem>
 #include <numeric>
+#include <sstream>
 
 #include "base/text.h"
 #include "config/variables.h"
@@ -69,8 +70,24 @@ void ValueReader::report(const Status& status) {
   if (!follows && status.error().code() != ErrorCode::kUnavailable) add(std::move(finding));
 }
 
-void ValueReader::remark(ConfigFinding::Severity severity, const std::string& key, const std::string& message) {
-  add({severity, line_of(key), key, message});
+Error ValueReader::wrong_in_section(const std::string& key, const std::string& why) const {
+  return at(line_of(has(key) ? key : key.substr(0, key.find('.'))), key, why);
+}
+
+void ValueReader::refuse_once(const std::string& key, const std::string& why) {
+  if (!is_wrong(key)) report(wrong_in_section(key, why));
+}
+
+void ValueReader::warn(const std::string& key, const std::string& message) {
+  add({ConfigFinding::Severity::kWarning, line_of(key), key, message});
+}
+
+void ValueReader::note(const std::string& key, const std::string& message) {
+  add({ConfigFinding::Severity::kNote, line_of(key), key, message});
+}
+
+bool ValueReader::has_value_below(const std::string& section) const {
+  return std::ranges::any_of(values_, [&](const auto& value) { return value.first.starts_with(section + "."); });
 }
 
 void ValueReader::add(ConfigFinding finding) {
@@ -105,29 +122,37 @@ Result<std::string> ValueReader::text(const std::string& key, const YamlNode& va
   });
 }
 
-Result<std::vector<std::string>> ValueReader::texts(const std::string& key, const YamlNode& value) {
-  if (value.kind != YamlNode::Kind::kList) return std::vector{TRY(text(key, value))};
-  std::vector<std::string> items;
-  items.reserve(value.items.size());
-  for (const YamlNode& item : value.items) items.push_back(TRY(text(key, item)));
-  return items;
-}
-
-Result<size_t> ValueReader::one_of(const std::string& key, const YamlNode& value,
-                                   const std::vector<std::string>& allowed) {
-  std::string plain = TRY(text(key, value));
-  std::string list;
-  for (size_t i = 0; i < allowed.size(); ++i) {
-    if (plain == allowed[i]) return i;
-    list += (list.empty() ? "" : i + 1 == allowed.size() ? " or " : ", ") + allowed[i];
-  }
-  return at(value.line, key, "'" + plain + "' is not " + list + did_you_mean(probably_meant(plain, allowed)));
-}
-
 std::string ValueReader::absolute(const std::string& path) const {
   std::string normal = (std::filesystem::path(context_.working_directory) / path).lexically_normal().string();
   while (normal.size() > 1 && normal.back() == '/') normal.pop_back();
   return normal;
+}
+
+std::vector<KeyValue> KeyValue::items() const {
+  if (!is_list()) return {*this};
+  std::vector<KeyValue> all;
+  for (const YamlNode& item : node.items) all.push_back({reader, key, item});
+  return all;
+}
+
+Result<std::vector<std::string>> KeyValue::texts() const {
+  std::vector<std::string> all;
+  for (const KeyValue& item : items()) all.push_back(TRY(item.text()));
+  return all;
+}
+
+Result<std::vector<std::string>> KeyValue::split_at_commas() const {
+  if (is_list()) return texts();
+  std::vector<std::string> words;
+  std::istringstream in(TRY(text()));
+  for (std::string word; std::getline(in >> std::ws, word, ',');) words.push_back(word);
+  return words;
+}
+
+Result<std::string> KeyValue::joined_by_commas() const {
+  std::string joined;
+  for (const KeyValue& item : items()) joined += TRY(item.text()) + ",";
+  return joined;
 }
 
 }  // namespace litefs

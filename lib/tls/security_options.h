@@ -28,6 +28,33 @@ struct SecurityOptions {
   bool is_on() const { return has_secret() || has_certificates(); }
 };
 
+// The rows of the keys (config/key_parsers.h). `Parsers` is a parameter because lib/tls cannot include lib/config.
+template <class Parsers>
+void add_security_keys(auto& keys, SecurityOptions& security) {
+  keys.add("security.secret", security.secrets, Parsers::secrets,
+           "The cluster's secret, which turns TLS and tokens on. During a change a list of two, the new one first.")
+      .derived_default("`LITEFS_SECRET`");
+  keys.add("security.secret-file", security.secret_file, Parsers::file,
+           "A file with the secret, or with two on a line each.");
+  keys.add("security.names", security.names, Parsers::host_names,
+           "Further host names or addresses for the certificate that the node makes from the secret.");
+  keys.add("security.ca-file", security.ca_file, Parsers::file,
+           "A PEM file with the authorities that sign the nodes' certificates. It needs `security.cert-file` and "
+           "`security.key-file`.");
+  keys.add("security.cert-file", security.cert_file, Parsers::file,
+           "This node's certificate, followed by any intermediate ones.");
+  keys.add("security.key-file", security.key_file, Parsers::file,
+           "The private key of this node's certificate, without a passphrase.");
+  keys.add("security.peer-names", security.peer_names, Parsers::host_names,
+           "With certificates: globs, of which a node's certificate must match one with one of its names.")
+      .derived_default("all");
+  keys.add("security.accept-plain", security.accepts_plain,
+           "Also take plain connections, with all rights, while a cluster changes to TLS.");
+  keys.add("security.insecure", security.is_insecure,
+           "Lets the node listen beyond loopback without a secret, so that anyone who reaches the port can read and "
+           "replace the databases. `LITEFS_INSECURE=1` does the same.");
+}
+
 // Where a node listens, and what it is called.
 struct NodePlace {
   HostPort listen{};

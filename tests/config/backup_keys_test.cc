@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "config/report.h"
 #include "test.h"
 #include "tls/secret.h"
 

@@ -1,9 +1,8 @@
-#include "config/files_keys.h"
-
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "config/options.h"
 #include "test.h"
 
 namespace litefs {

@@ -4,7 +4,7 @@
 #include <sstream>
 
 #include "base/json_writer.h"
-#include "config/key_reference.h"
+#include "config/key_table.h"
 #include "config/value_reader.h"
 #include "tools/cli/commands/doctor.h"
 #include "tools/daemon/cli_config.h"
