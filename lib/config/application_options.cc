@@ -90,7 +90,7 @@ Status parser::health_url(const KeyValue& value, ApplicationOptions& application
   const std::string origin = url.substr(0, path_at), path = url.substr(path_at);
   const bool has_port = origin.find_last_of(":]") > kScheme.size() && !origin.ends_with(']');
   const Result<HostPort> address = parse_http_url(has_port ? origin : origin + ":80");
-  if (!url.starts_with(kScheme) || !address.ok() || !is_plain || origin.find('@') != std::string::npos) {
+  if (!url.starts_with(kScheme) || !address.ok() || !is_plain || origin.contains('@')) {
     return value.wrong("is not a URL like http://localhost:3000/health, without TLS, a user or spaces");
   }
   application.health_address = address.value();

@@ -119,8 +119,10 @@ void finish_serve_keys(ValueReader& reader, Options& options) {
   }
   if (serve.dir.empty()) {
     const std::string here = literal_pattern(reader.absolute(".")) + "/";
-    for (std::string& pattern : patterns)
-      pattern = reader.absolute(pattern.starts_with('/') ? pattern : here + pattern);
+    for (std::string& pattern : patterns) {
+      if (!pattern.starts_with('/')) pattern.insert(0, here);
+      pattern = reader.absolute(pattern);
+    }
     serve.dir = fixed_directory_of(patterns[0]);
     for (const std::string& pattern : patterns) {
       while (!is_inside(fixed_directory_of(pattern), serve.dir)) serve.dir = parent_of(serve.dir);

@@ -30,9 +30,9 @@ Result<ScopeRule> read_scope_rule(const KeyValue& item) {
   }
   if (rule.databases.empty()) return item.wrong("an item needs 'db', with the name of a database or a list of them");
   for (const std::string& name : rule.databases) {
-    if (name.empty() || name.starts_with('/') || name.find('*') != std::string::npos)
+    if (name.empty() || name.starts_with('/') || name.contains('*'))
       return item.wrong("'db' has names as 'litefs status' shows them, and no globs");
-    if (!has_variable && name.find(kScopeVariable) != std::string::npos) return item.wrong("its 'path' has no {name}");
+    if (!has_variable && name.contains(kScopeVariable)) return item.wrong("its 'path' has no {name}");
   }
   return rule;
 }

@@ -1,5 +1,7 @@
 #include "backup/store/access_token.h"
 
+#include <set>
+
 #include "backup/store/aws_text.h"
 #include "backup/store/bucket_store.h"
 #include "config/backup_keys.h"
