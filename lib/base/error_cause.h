@@ -1,6 +1,6 @@
 // What a caller must tell from other errors of the same code. No caller decides by the wording of a message.
 //
-// A cause is not stored, and only a job's child sends one. Other processes send text, which is translated on arrival.
+// A cause is not stored. A job's child sends it, and a node names it to local commands (web/answers.h).
 #pragma once
 
 #include <cstdint>

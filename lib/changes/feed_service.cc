@@ -73,6 +73,8 @@ void FeedService::add(const std::string& name, bool is_new) {
   const auto wake_readers = [this, name] {
     MutexLock lock(listener_mutex_);
     if (listener_) listener_(name);
+    ++news_counts_[name];
+    has_news_.notify_all();
   };
   entry.feed = std::make_unique<Feed>(
       *node_, Feed::Settings{name, is_new, {wake_feed, wake_readers}, snapshot_workers_, backup_worker_, warnings_});
@@ -158,6 +160,17 @@ Result<std::shared_ptr<FeedStream>> FeedService::open(const FeedRequest& request
 void FeedService::set_listener(Listener listener) {
   MutexLock lock(listener_mutex_);
   listener_ = std::move(listener);
+}
+
+uint64_t FeedService::news_count(const std::string& database) {
+  MutexLock lock(listener_mutex_);
+  return news_counts_[database];
+}
+
+void FeedService::wait_for_news(const std::string& database, uint64_t seen, std::chrono::milliseconds time_max) {
+  const Runtime::TimePoint until = runtime_.now() + time_max;
+  MutexLock lock(listener_mutex_);
+  while (news_counts_[database] == seen && runtime_.wait_until(has_news_, listener_mutex_, until)) continue;
 }
 
 // The caller takes the feed's next turn.

@@ -31,6 +31,8 @@ class FeedService final : public FeedControl, private NodeWatcher {
 
   Result<std::shared_ptr<FeedStream>> open(const FeedRequest& request) override;
   void set_listener(Listener listener) override;
+  uint64_t news_count(const std::string& database) override;
+  void wait_for_news(const std::string& database, uint64_t seen, std::chrono::milliseconds time_max) override;
   Status while_closed(const std::string& database, const std::function<Status()>& work) override;
   std::vector<FeedStatus> statuses() override;
   std::optional<FeedStatus> trouble() override;
@@ -74,6 +76,8 @@ class FeedService final : public FeedControl, private NodeWatcher {
 
   Mutex listener_mutex_;
   Listener listener_ GUARDED_BY(listener_mutex_);
+  std::map<std::string, uint64_t> news_counts_ GUARDED_BY(listener_mutex_);
+  CondVar has_news_;
 
   std::vector<std::unique_ptr<Thread>> threads_;
   WorkerPool snapshot_workers_{runtime_, "changes-rows", 0};

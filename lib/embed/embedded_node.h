@@ -46,6 +46,7 @@ class EmbeddedNode final : public NodeCalls, private FrontEnd {
 
   EmbeddedNode* embedded() override { return this; }
   FileSystem& files() { return files_; }
+  WebService& web() { return services_->web(); }
   // DATA/db.
   const std::string& root() const { return root_; }
 

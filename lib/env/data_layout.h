@@ -11,7 +11,6 @@
 
 namespace litefs {
 
-inline constexpr const char* kStatusSocketName = "status.sock";
 // The HTTP API for the node's own user, who needs no token there.
 inline constexpr const char* kApiSocketName = "api.sock";
 inline constexpr const char* kArchiveDirName = "archive";

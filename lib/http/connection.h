@@ -23,6 +23,8 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   bool is_busy() const;
   // Between requests: sends this ahead of the next one, and ends the connection.
   void dismiss(std::string_view response);
+  // Null between requests.
+  const HttpExchangePtr& exchange() const { return exchange_; }
 
   // For the exchange. None of these calls the handler.
   Stream& stream() { return *stream_; }

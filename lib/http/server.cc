@@ -52,6 +52,12 @@ void HttpServer::dismiss_idle(const ResponseHead& response) {
   for (const auto& connection : std::vector(connections_.begin(), connections_.end())) connection->dismiss(text);
 }
 
+void HttpServer::cut_off_if(const std::function<bool(const RequestHead&)>& matches) {
+  for (const auto& connection : std::vector(connections_.begin(), connections_.end())) {
+    if (connection->exchange() && matches(connection->exchange()->request())) connection->give_up();
+  }
+}
+
 bool HttpServer::make_room() {
   if (loop_.now_ms() >= warn_after_ms_) {
     warn_after_ms_ = loop_.now_ms() + kWarnEveryMs;

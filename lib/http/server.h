@@ -43,6 +43,8 @@ class HttpServer {
   // Ends each connection that is between requests with this response. A client whose next request crosses the close
   // takes it for the answer, and so knows that the request was not read.
   void dismiss_idle(const ResponseHead& response);
+  // Closes each connection whose request under way `matches`, as if its client had gone.
+  void cut_off_if(const std::function<bool(const RequestHead&)>& matches);
 
  private:
   friend class HttpConnection;

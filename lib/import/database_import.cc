@@ -8,7 +8,7 @@
 #include "env/beneath.h"
 #include "env/data_layout.h"
 #include "env/process.h"
-#include "node/admin/local_requests.h"
+#include "node/database_catalog.h"
 #include "sql/sqlite_api.h"
 #include "sqlite/page_checksums.h"
 

@@ -9,7 +9,6 @@
 #include "db/state/litefs_layout.h"
 #include "db/state/paths.h"
 #include "env/data_layout.h"
-#include "node/admin/local_requests.h"
 #include "node/core/node_file.h"
 #include "operations/transfer/import.h"
 #include "operations/transfer/import_source.h"
@@ -77,7 +76,7 @@ class Migration {
  private:
   // Where none runs, none starts until we are done.
   Status find_node() {
-    Result<std::string> status = context_.node.ask("text\n");
+    const Result<Json> status = context_.node.summary();
     if (status.ok()) {
       // What is in the way of all is said once.
       TRY(ask_path("litefs-migrate"));
@@ -108,17 +107,13 @@ class Migration {
   }
 
   Result<std::string> ask_path(const std::string& name) {
-    std::string answer = TRY(context_.node.ask(import_request(name)));
-    if (answer == kLocalOk) {
+    const op::DatabaseAccess access = TRY(context_.node.run(op::CheckImport{name}));
+    if (access.way == op::DatabaseAccess::Way::kVfs) {
       return Error(ErrorCode::kUnsupported,
                    "this node runs in an application, and 'litefs migrate' works only while it is stopped; 'litefs "
                    "import' brings in one database while it runs");
     }
-    const size_t begin = std::string(kLocalOk).size();
-    if (answer.size() <= begin || answer.back() != '\n') {
-      return Error(ErrorCode::kUnsupported, "the node answers in a way that is not understood");
-    }
-    return answer.substr(begin, answer.size() - begin - 1);
+    return access.way == op::DatabaseAccess::Way::kMount ? access.mount + "/" + name : database_path(data_dir_, name);
   }
 
   Result<std::unique_ptr<ImportSource>> open_source(const LitefsFiles& from) {

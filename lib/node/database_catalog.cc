@@ -1,11 +1,11 @@
 #include "node/database_catalog.h"
 
+#include "base/error_cause.h"
 #include "db/kept/deleted_states.h"
 #include "db/lifecycle/adoption.h"
 #include "db/lifecycle/file_sharing.h"
 #include "db/lifecycle/lifecycle.h"
 #include "env/data_layout.h"
-#include "node/admin/local_requests.h"
 #include "node/cluster/start_role.h"
 #include "node/core/database_relay.h"
 #include "node/core/front_end.h"
@@ -15,6 +15,10 @@
 #include "sqlite/whole_database.h"
 
 namespace litefs {
+
+Error as_broken_database(const Error& error) {
+  return {error.code(), error.message() + "; an import has to delete it first", ErrorCause::kBrokenDatabase};
+}
 
 Result<std::shared_ptr<Database>> DatabaseCatalog::create_database(const std::string& name) {
   if (phase_.is_stopping) return Error(ErrorCode::kBusy, "the node is stopping");
@@ -184,7 +188,11 @@ Status DatabaseCatalog::check_keepable(const std::string& name) {
   const Result<FileInfo> wal = parts_.env.files.info(paths.wal());
   const uint64_t wal_bytes = wal.ok() ? wal.value().size_bytes : 0;
   const Status kept = deleted.check_room(file.value().size_bytes + wal_bytes, wal_bytes);
-  return kept.ok() ? kept : not_kept_error(name, kept.error());
+  if (kept.ok()) return {};
+  return Error(ErrorCode::kNoSpace,
+               "'" + name + "' is not deleted, as its last state cannot be kept: " + kept.error().message() +
+                   "; 'litefs delete -force' deletes it for good",
+               ErrorCause::kNotKept);
 }
 
 Result<std::string> DatabaseCatalog::delete_named(const std::string& name) {

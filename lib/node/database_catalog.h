@@ -19,6 +19,9 @@ class DatabaseStarter;
 class Housekeeper;
 class RoleMachine;
 
+// Marks the error of an import whose database cannot be opened. The import then deletes the database, and goes on.
+Error as_broken_database(const Error& error);
+
 class DatabaseCatalog {
  public:
   DatabaseCatalog(const NodePhase& phase, RoleParts parts, RoleMachine& roles, DatabaseStarter& starter,

@@ -10,7 +10,6 @@ node_sources = files(
   'database_catalog.cc',
   'database_starter.cc',
   'housekeeper.cc',
-  'local_server.cc',
   'node.cc',
   'output_gate.cc',
   'primary_repair.cc',

@@ -21,15 +21,17 @@
 #include "node/core/deferred_jobs.h"
 #include "node/core/files_control.h"
 #include "node/core/pulse.h"
+#include "node/database_catalog.h"
 #include "node/database_starter.h"
+#include "node/failover/role_requests.h"
 #include "node/forward/forwarding.h"
 #include "node/housekeeper.h"
 #include "node/incidents/incident_watch.h"
-#include "node/local_server.h"
 #include "node/output_gate.h"
 #include "node/primary/tail_poller.h"
 #include "node/run_ahead_limit.h"
 #include "node/scrubber.h"
+#include "node/status_reporter.h"
 #include "preload/protocol.h"
 
 namespace litefs {
@@ -298,9 +300,6 @@ Status Node::start_loop(std::chrono::milliseconds predecessor_max) {
   housekeeper_ = std::make_unique<Housekeeper>(env_, options_, *store_, *reserve_, *loop_, *pulse_, start_fenced,
                                                [this] { return is_primary(); });
   catalog_ = std::make_unique<DatabaseCatalog>(phase_, parts, *roles_, *starter_, *housekeeper_, *relay_);
-  const LocalServer::Handlers handlers{*store_, *catalog_, *reporter_, *requests_, *node_file_, *disk_};
-  local_server_ = std::make_unique<LocalServer>(env_, options_, threads, handlers);
-  TRY(take_from_predecessor(env_.runtime, predecessor_max, [&] { return local_server_->listen(); }));
   housekeeper_->start();
   disk_->start();
   const PrimaryRepair::Context repairs{threads, env_.log, phase_, *node_file_, *followers_};
@@ -395,7 +394,7 @@ void Node::has_caught_up() {
   });
 }
 
-void Node::stop() {
+void Node::stop(const std::function<void()>& before_closing) {
   if (phase_.is_stopping.exchange(true)) return;
   if (loop_thread_) {
     access_->run([this] { pulse_->stop(); });
@@ -418,9 +417,9 @@ void Node::stop() {
     access_->run([this] { housekeeper_->stop(); });
     access_->run([this] { scrubber_->stop(); });
   }
+  before_closing();
   if (poller_) poller_->stop();
   workers_.stop();
-  if (local_server_) local_server_->stop();
   deferred_jobs_->stop();
   // What an application commits behind its database's last drain no replica gets.
   bool has_all = !is_primary() || !server_ || !server_->has_peers() || wait_unused(env_.runtime, options_, front_end());
@@ -444,7 +443,6 @@ void Node::stop() {
     roles_->stop_lease();
   }
   address_check_.reset();
-  local_server_.reset();
 }
 
 void Node::start_released() { starter_->start_released(); }

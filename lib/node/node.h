@@ -1,7 +1,7 @@
 // A node: the databases of one data directory, replicating, in the role that its lease gives it (role_machine.h).
 //
 // Node makes the node's parts in the one right order, and ends them: the loop's thread, the worker pool, the store, the
-// sessions of both roles, the local socket, the housekeeping. A front end (the mount, the VFS) asks it what
+// sessions of both roles, the housekeeping. A front end (the mount, the VFS) asks it what
 // applications may do, and takes the node's locks and tells the kernel for it (front_end.h). The parts are only
 // declared here, so that an edit of one recompiles only the files that use it.
 //
@@ -43,7 +43,6 @@ class Forwarding;
 class FrontEnd;
 class Housekeeper;
 class IncidentWatch;
-class LocalServer;
 class LoopAccess;
 class NodeFile;
 class NodeWatchers;
@@ -92,7 +91,8 @@ class Node {
   // What a replica that is not ready waits for; for people.
   std::string waits_for();
   // Hands off where the lease is elected, ends sessions, drains, syncs. The front end still stands; it goes afterwards.
-  void stop();
+  // `before_closing` is called after the handoff and the last upload, while the node can still tell its status.
+  void stop(const std::function<void()>& before_closing = [] {});
 
   // For the node's services. See PeerServer::share_port(); `accept` is called on the loop's thread, and the one that it
   // replaces is not called any more when this returns. By the thread that made the node; nothing after stop().
@@ -197,7 +197,6 @@ class Node {
   std::unique_ptr<RoleMachine> roles_;
   std::unique_ptr<RoleRequests> requests_;
   std::unique_ptr<BucketFollower> bucket_follower_;  // null unless the lease is in the bucket
-  std::unique_ptr<LocalServer> local_server_;
   std::unique_ptr<Housekeeper> housekeeper_;
   std::unique_ptr<Scrubber> scrubber_;
   std::unique_ptr<DatabaseStarter> starter_;

@@ -167,6 +167,10 @@ NodeStatus StatusReporter::status() {
   return status;
 }
 
+void StatusReporter::post_status(std::function<void(NodeStatus)> take) {
+  parts_.threads.loop.post([this, take = std::move(take)] { take(status_on_loop()); });
+}
+
 std::optional<DatabaseStatus> StatusReporter::database_status(const std::shared_ptr<Database>& database) {
   NodeStatus status;
   parts_.access.run(

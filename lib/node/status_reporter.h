@@ -3,6 +3,7 @@
 // Thread rule: each function says.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -30,12 +31,12 @@ class StatusReporter {
   LoadHistory history();
   // What status() has of one database, if anything.
   std::optional<DatabaseStatus> database_status(const std::shared_ptr<Database>& database);
-  // As status(), for the loop's thread.
-  NodeStatus status_on_loop();
-  // For the loop's thread.
-  LeaseStatus lease_status();
+  // As status(), but it does not wait: `take` is called on the loop's thread. For any thread.
+  void post_status(std::function<void(NodeStatus)> take);
 
  private:
+  NodeStatus status_on_loop();
+  LeaseStatus lease_status();
   Epoch epoch() const;
   void add_sample();
   void add_databases(NodeStatus& status, const std::vector<std::shared_ptr<Database>>& databases,

@@ -1,4 +1,4 @@
-// A verification for a program of this machine (local_requests.h: the request "verify"), as lines of JSON:
+// A verification that a command has asked for, as lines of JSON:
 //
 //   {"bytes", "total_bytes"}   how far it is, of all databases together
 //   {"name", "ok", …}          what was found in one database (docs/reference/commands.md has the members)

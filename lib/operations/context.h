@@ -65,9 +65,9 @@ class OperationContext {
   // Whether SQLite connections that are not the operation's may be open in this process. Closing a database's file
   // would drop their locks, so the operation then opens those files only by the FileSystem that it was given.
   virtual bool shares_process() const = 0;
-  // The way to write a database as an application does. `answer` is the node's to import_request().
+  // The way to write a database as an application does. `access` is the node's answer to op::CheckImport.
   virtual Result<std::unique_ptr<ImportDestination>> reach(FileSystem& files, const std::string& name,
-                                                           const std::string& answer) = 0;
+                                                           const op::DatabaseAccess& access) = 0;
   // SourceDatabase::check(), which ends when the operation is to end.
   virtual Result<std::string> check_source(SourceDatabase& source) = 0;
   // A process of root's that is the operation's alone acts as the owner of that file meanwhile.

@@ -1,8 +1,6 @@
 #include "operations/verify.h"
 
-#include "base/text.h"
 #include "db/state/paths.h"
-#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {
@@ -17,19 +15,6 @@ VerifiedDatabase verified_of(const Json& members, const std::string& line) {
           .error = members["error"].text(),
           .changed_outside_after = members["changed_outside_after"].text(),
           .json = line};
-}
-
-Status receive_verification(const std::string& name, const std::function<Status(ByteView)>& take,
-                            OperationContext& context) {
-  const auto go_on = [&] { return context.check_interrupted(); };
-  if (!context.node.is_remote()) return context.node.receive(verify_request(name), take, go_on);
-  BlockingHttp http({.check = go_on});
-  TRY(context.node.call(http, "POST", "/verify?name=" + percent_encode(name)));
-  for (;;) {
-    const ByteView part = TRY(http.read());
-    if (part.empty()) return {};
-    TRY(take(part));
-  }
 }
 
 }  // namespace
@@ -57,7 +42,9 @@ Status verify_databases(const std::string& name, OperationContext& context,
     }
     return {};
   };
-  TRY(receive_verification(name, take_lines, context));
+  const auto go_on = [&] { return context.check_interrupted(); };
+  TRY(context.node.is_remote() ? context.node.receive(op::Verify{name}, take_lines, go_on)
+                               : context.node.receive(op::VerifyLocally{name}, take_lines, go_on));
   return has_ended ? Status()
                    : Error(ErrorCode::kUnavailable, "the node ended the verification before it was complete");
 }

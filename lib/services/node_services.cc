@@ -106,13 +106,13 @@ Status NodeServices::serve() {
 
 Status NodeServices::reload_security(const SecurityOptions& options) {
   TRY(security_->reload(options));
-  if (web_) web_->security_changed();
+  web_->security_changed();
   security_->announce();
   return {};
 }
 
 void NodeServices::wind_down() {
-  if (web_) web_->wind_down();
+  web_->wind_down();
   if (proxy_) proxy_->wind_down();
 }
 
@@ -123,9 +123,10 @@ void NodeServices::abandon_backup() {
 }
 
 void NodeServices::stop() {
-  web_.reset();
+  web_->begin_stop();
   if (feeds_) feeds_->stop();
-  node_->stop();
+  node_->stop([this] { web_->stop(); });
+  web_->stop();  // if the node had stopped already
   if (!backup_ || !backup_outcome_.ok()) return;
   backup_outcome_ = backup_->outcome(*node_);
   if (backup_outcome_.ok()) return;

@@ -6,11 +6,12 @@
 //   2. The front end opens the databases, and gives itself to the node.
 //   3. serve() admits peers and clients.
 //   4. wind_down() makes the health checks fail. Requests under way go on until is_drained().
-//   5. stop() ends the HTTP API, and then the node, which hands its role over and uploads what its backup lacks.
+//   5. stop() ends the HTTP API, and then the node, which hands its role over and uploads what its backup lacks. The
+//      local socket tells the status meanwhile.
 //   6. close_proxy() lets the requests that have waited go to the next primary, until is_drained().
 // Steps 4 and 6 may be left out.
 //
-// Thread rule: node() by any thread; the rest by one thread at a time.
+// Thread rule: node() and web() by any thread; the rest by one thread at a time.
 #pragma once
 
 #include <chrono>
@@ -56,6 +57,8 @@ class NodeServices {
   NodeServices& operator=(const NodeServices&) = delete;
 
   Node& node() { return *node_; }
+  // Takes the calls of the node's own process.
+  WebService& web() { return *web_; }
   // Null if there is none.
   Proxy* proxy() { return proxy_.get(); }
 
@@ -86,7 +89,7 @@ class NodeServices {
   std::unique_ptr<RequestGate> proxied_writes_;  // null without a proxy
   std::unique_ptr<changes::FeedService> feeds_;  // null without changes.databases
   std::unique_ptr<Node> node_;
-  std::unique_ptr<WebService> web_;  // null after stop()
+  std::unique_ptr<WebService> web_;
   Status backup_outcome_;
   std::unique_ptr<Proxy> proxy_;  // null if there is none
   std::shared_ptr<LogThread> log_thread_;

@@ -1,10 +1,19 @@
 #include "web/answers.h"
 
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/error_cause.h"
 #include "base/glob.h"
 #include "base/text.h"
 
 namespace litefs {
 namespace {
+
+// The causes by which a command decides.
+constexpr std::pair<ErrorCause, std::string_view> kCauseNames[] = {{ErrorCause::kBrokenDatabase, "broken-database"},
+                                                                   {ErrorCause::kNotKept, "not-kept"}};
 
 int http_status_of(ErrorCode code) {
   switch (code) {
@@ -45,8 +54,41 @@ Result<std::string> parse_pattern(const std::string& text) {
   return Error(ErrorCode::kInvalid, "has over " + std::to_string(DatabaseFilter::kGlobBytesMax) + " characters");
 }
 
+Result<Json> parse_answer(std::string_view text) {
+  if (std::optional<Json> json = Json::parse_written(text)) return *std::move(json);
+  return Error(ErrorCode::kCorrupt, "the answer is no JSON: is that the port of a node (http.addr)?");
+}
+
+std::string capital_hex16(uint64_t id) {
+  std::string text = hex16(id);
+  for (char& digit : text) digit = digit >= 'a' ? static_cast<char>(digit - 'a' + 'A') : digit;
+  return text;
+}
+
 void respond_error(HttpExchange& exchange, const Error& error) {
+  if (is_on_local_socket(exchange)) {
+    std::string header = error_code_name(error.code());
+    for (const auto& [cause, name] : kCauseNames) {
+      if (cause == error.cause()) header.append("; ").append(name);
+    }
+    exchange.add_header(kErrorHeader, header);
+  }
   exchange.respond_line(http_status_of(error.code()), error.message());
+}
+
+std::optional<Error> read_error(std::string_view header, std::string body) {
+  const std::vector<std::string_view> names = split_list(header, ';');
+  if (body.ends_with('\n')) body.pop_back();
+  std::ranges::replace(body, '\n', ' ');
+  for (int number = 0; !names.empty() && number <= static_cast<int>(kErrorCodeLast); ++number) {
+    const auto code = static_cast<ErrorCode>(number);
+    if (names.front() != error_code_name(code)) continue;
+    for (const auto& [cause, name] : kCauseNames) {
+      if (names.back() == name) return Error(code, body, cause);
+    }
+    return Error(code, body);
+  }
+  return std::nullopt;
 }
 
 Error too_many(const std::string& what) {

@@ -1,7 +1,7 @@
 // GET /backup and POST /backup/sync. Thread rule: the web loop's thread. It is destroyed behind WebThreads::stop().
 #pragma once
 
-#include "http/exchange.h"
+#include "web/operations.h"
 #include "web/web_threads.h"
 
 namespace litefs {
@@ -11,15 +11,14 @@ class Node;
 
 class BackupApi {
  public:
-  static constexpr int64_t kSyncMs = 60'000;
   static constexpr int64_t kSyncMaxMs = 3'600'000;
   static constexpr int64_t kAuditMs = 20'000;
   static constexpr size_t kSyncsMax = 64;
 
   BackupApi(Node& node, WebThreads& threads);
 
-  Status show(const HttpExchangePtr& exchange);
-  Status sync(const HttpExchangePtr& exchange);
+  Status run(const op::Call<op::GetBackup>& call);
+  Status run(const op::Call<op::SyncBackup>& call);
 
  private:
   Result<BackupControl*> control() const;

@@ -17,6 +17,8 @@ constexpr int64_t kFeedHeartbeatMs = 10'000;
 constexpr int64_t kUndecidedLookMs = 250;
 // The kernel buffers megabytes, so a client that works steadily on each row seems to take nothing for minutes.
 constexpr int64_t kFeedStallMs = 3'600'000;
+// A reader in the node's own process checks for its cancellation this often.
+constexpr std::chrono::milliseconds kDirectFeedWait{100};
 constexpr size_t kFeedTablesMax = 256;
 constexpr const char* kEventStreamType = "text/event-stream";
 
@@ -26,8 +28,18 @@ Result<Position> parse_cursor(const std::string& text) {
   return Error(ErrorCode::kInvalid, "'" + text + "' is not the position of a commit line, TXID/CHECKSUM");
 }
 
+Error wrong_table_count() {
+  return {ErrorCode::kInvalid, "tables: needs 1 to " + std::to_string(kFeedTablesMax) + " names or patterns"};
+}
+
+Result<std::shared_ptr<FeedStream>> open_feed(FeedControl* feeds, const FeedRequest& request) {
+  TRY(check_database_name(request.database));
+  if (request.tables.size() > kFeedTablesMax) return wrong_table_count();
+  for (const std::string& table : request.tables) TRY(parse_pattern(table));
+  return feeds ? feeds->open(request) : has_no_feed(request.database);
+}
+
 Result<FeedRequest> feed_request_of(HttpExchange& exchange, const std::string& database) {
-  TRY(check_database_name(database));
   const RequestHead& head = exchange.request();
   FeedRequest request{database, TRY(parameter(exchange, "since", parse_cursor))};
   if (const std::string_view id = head.headers.get("Last-Event-ID"); !id.empty())
@@ -37,10 +49,8 @@ Result<FeedRequest> feed_request_of(HttpExchange& exchange, const std::string& d
   request.wants_begin = TRY(parameter(exchange, "begin", parse_bool)).value_or(false);
   request.is_event_stream = head.headers.get("Accept").contains(kEventStreamType);
   for (const std::string& list : head.query_all("tables")) {
-    for (const std::string_view table : split_list(list, ','))
-      request.tables.push_back(TRY(parse_pattern(std::string(table))));
-    if (request.tables.empty() || request.tables.size() > kFeedTablesMax)
-      return Error(ErrorCode::kInvalid, "tables: needs 1 to " + std::to_string(kFeedTablesMax) + " names or patterns");
+    for (const std::string_view table : split_list(list, ',')) request.tables.emplace_back(table);
+    if (request.tables.empty()) return wrong_table_count();
   }
   return request;
 }
@@ -78,6 +88,15 @@ std::string feeds_json(FeedControl* feeds, const std::optional<std::string>& nam
 
 }  // namespace
 
+FeedRefusal feed_refusal(const Error& error) {
+  const ErrorCode code = error.code();
+  const int status = code == ErrorCode::kNotFound   ? 410
+                     : code == ErrorCode::kDiverged ? 409
+                     : code == ErrorCode::kBusy     ? 503
+                                                    : 500;
+  return {status, error.message() + (status < 500 ? "; take a snapshot" : "")};
+}
+
 struct ChangesApi::Client {
   HttpExchangePtr exchange;
   FeedRequest request;
@@ -102,12 +121,7 @@ struct ChangesApi::Client {
   }
 
   void fail(const Error& error) {
-    const ErrorCode code = error.code();
-    const int status = code == ErrorCode::kNotFound   ? 410
-                       : code == ErrorCode::kDiverged ? 409
-                       : code == ErrorCode::kBusy     ? 503
-                                                      : 500;
-    const std::string message = error.message() + (status < 500 ? "; take a snapshot" : "");
+    const auto [status, message] = feed_refusal(error);
     // A browser's EventSource tries again only after a response with the status 200.
     if (!exchange->has_begun() && !(request.is_event_stream && status == 503))
       return exchange->respond_line(status, message);
@@ -137,12 +151,27 @@ Status ChangesApi::list(const HttpExchangePtr& exchange) {
   return {};
 }
 
+// The caller reads the stream on its own thread.
+Status ChangesApi::run(const op::Call<op::FollowFeed>& call) {
+  using Piece = FeedStream::Piece;
+  const std::shared_ptr<FeedStream> stream = TRY(open_feed(feeds_, call.request.feed));
+  const auto read = [&node = node_, feeds = feeds_, stream, name = call.request.feed.database]() -> Result<Piece> {
+    if (node.is_stopping()) return Error(ErrorCode::kBusy, "this node is stopping");
+    const uint64_t seen = feeds->news_count(name);
+    Piece piece = TRY(stream->read());
+    const bool is_idle = piece.text.empty() && piece.then != Piece::Then::kMore && piece.then != Piece::Then::kEnd;
+    if (is_idle) feeds->wait_for_news(name, seen, kDirectFeedWait);
+    return piece;
+  };
+  call.reply(op::FollowFeed::Answer(read));
+  return {};
+}
+
 Status ChangesApi::follow(const HttpExchangePtr& exchange) {
   const auto client = std::make_shared<Client>();
   client->exchange = exchange;
   client->request = TRY(feed_request_of(*exchange, database_of(exchange->request().raw_path()).value_or("")));
-  if (!feeds_) return has_no_feed(client->request.database);
-  client->stream = TRY(feeds_->open(client->request));
+  client->stream = TRY(open_feed(feeds_, client->request));
   if (exchange->request().method == "POST") {
     const std::optional<bool> is_failing = TRY(parameter(*exchange, "failing", parse_bool));
     if (!is_failing) return Error(ErrorCode::kInvalid, "a POST reports on a webhook, and needs failing=true or false");

@@ -12,11 +12,19 @@
 
 #include "http/exchange.h"
 #include "node/core/feed_control.h"
+#include "web/operations.h"
 #include "web/web_threads.h"
 
 namespace litefs {
 
 class Node;
+
+// How a client is told of an error of FeedStream::read().
+struct FeedRefusal {
+  int status = 0;
+  std::string message;
+};
+FeedRefusal feed_refusal(const Error& error);
 
 class ChangesApi {
  public:
@@ -27,6 +35,7 @@ class ChangesApi {
   // The database whose changes a path asks for. A database whose own name ends in "/changes" keeps its path.
   std::optional<std::string> database_of(std::string_view raw_path) const;
   Status follow(const HttpExchangePtr& exchange);
+  Status run(const op::Call<op::FollowFeed>& call);
   Status list(const HttpExchangePtr& exchange);
   // Before the loop stops.
   void end_all();

@@ -31,8 +31,10 @@ Result<std::string> reached_json(Database& database, const Position& now, const 
   return json.key("position").value(position_text(now)).end_object().take();
 }
 
-void respond_json(HttpExchange& exchange, const Result<std::string>& json) {
-  json.ok() ? exchange.respond(200, kJsonType, json.value()) : respond_error(exchange, json.error());
+auto json_reply(const HttpExchangePtr& exchange) {
+  return [exchange](const Result<std::string>& json) {
+    json.ok() ? exchange->respond(200, kJsonType, json.value()) : respond_error(*exchange, json.error());
+  };
 }
 
 }  // namespace
@@ -62,7 +64,7 @@ Status DatabaseApi::serve_one(const HttpExchangePtr& exchange) {
   if (ticket_.use_count() > kWaitsMax) return too_many("requests for databases");
   const std::string_view rest = exchange->request().raw_path().substr(kPrefix.size());
   if (rest.ends_with(kWait)) return wait(exchange, percent_decode(rest.substr(0, rest.size() - kWait.size())));
-  return ask(exchange, percent_decode(rest), &Shown::whole);
+  return ask(json_reply(exchange), percent_decode(rest), &Shown::whole);
 }
 
 Status DatabaseApi::serve_position(const HttpExchangePtr& exchange) {
@@ -70,12 +72,12 @@ Status DatabaseApi::serve_position(const HttpExchangePtr& exchange) {
   const std::string name = exchange->request().query("name").value_or("");
   if (name.empty()) return Error(ErrorCode::kInvalid, "name required");
   if (!node_.takes_writes()) return Error(ErrorCode::kUnavailable, "this node is not the primary");
-  return ask(exchange, name, &Shown::position);
+  return ask(json_reply(exchange), name, &Shown::position);
 }
 
-Status DatabaseApi::ask(const HttpExchangePtr& exchange, const std::string& name, std::string Shown::*answer) {
+Status DatabaseApi::ask(Reply reply, const std::string& name, std::string Shown::*answer) {
   const auto [askers, is_first] = shown_.try_emplace(name);
-  askers->second.push_back({exchange, answer, ticket_});
+  askers->second.push_back({std::move(reply), answer, ticket_});
   if (is_first) show(askers->first);
   return {};
 }
@@ -83,10 +85,8 @@ Status DatabaseApi::ask(const HttpExchangePtr& exchange, const std::string& name
 void DatabaseApi::show(const std::string& name) {
   threads_.work([this, name] { return look_at(name); },
                 [this, name, askers = std::exchange(shown_[name], {})](const Result<Shown>& shown) {
-                  for (const Asker& asker : askers) {
-                    shown.ok() ? asker.exchange->respond(200, kJsonType, shown.value().*asker.answer)
-                               : respond_error(*asker.exchange, shown.error());
-                  }
+                  for (const Asker& asker : askers)
+                    shown.ok() ? asker.reply(shown.value().*asker.answer) : asker.reply(shown.error());
                   if (!shown_[name].empty()) return show(name);
                   shown_.erase(name);
                 });
@@ -145,7 +145,7 @@ bool DatabaseApi::answer_if_there(const HttpExchangePtr& exchange, const std::st
   }
   if (info.position.txid < wanted.txid || (info.size_pages != 0 && !database->replica().shown())) return false;
   threads_.work([=, now = info.position] { return reached_json(*database, now, wanted); },
-                [exchange, ticket = ticket_](const Result<std::string>& json) { respond_json(*exchange, json); });
+                [exchange, ticket = ticket_](const Result<std::string>& json) { json_reply(exchange)(json); });
   return true;
 }
 

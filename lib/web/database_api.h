@@ -2,6 +2,7 @@
 #pragma once
 
 #include "http/exchange.h"
+#include "web/operations.h"
 #include "web/report.h"
 
 namespace litefs {
@@ -16,6 +17,7 @@ class DatabaseApi {
 
   DatabaseApi(Node& node, WebThreads& threads, Reporter& reporter);
 
+  Status run(const op::Call<op::GetDatabase>& call) { return ask(call.reply, call.request.name, &Shown::whole); }
   Status list(const HttpExchangePtr& exchange);
   // For a path that begins with kPrefix.
   Status serve_one(const HttpExchangePtr& exchange);
@@ -29,13 +31,14 @@ class DatabaseApi {
     std::string whole;
     std::string position;
   };
+  using Reply = std::function<void(Result<std::string>)>;
   struct Asker {
-    HttpExchangePtr exchange;
+    Reply reply;
     std::string Shown::*answer;
     std::shared_ptr<bool> ticket;
   };
 
-  Status ask(const HttpExchangePtr& exchange, const std::string& name, std::string Shown::*answer);
+  Status ask(Reply reply, const std::string& name, std::string Shown::*answer);
   void show(const std::string& name);
   Result<Shown> look_at(const std::string& name);
   Status wait(const HttpExchangePtr& exchange, const std::string& name);

@@ -48,11 +48,13 @@ double lag_seconds(std::optional<int64_t> lag_ms) { return lag_ms ? static_cast<
 // entry in the manual. If the series have labels, it ends with "Labels: a, b."
 class Exposition {
  public:
+  explicit Exposition(bool wants_samples) : wants_samples_(wants_samples) {}
+
   Exposition& gauge(const char* name, const char* help) { return begin(name, "gauge", help); }
   Exposition& counter(const char* name, const char* help) { return begin(name, "counter", help); }
   Exposition& histogram(const char* name, const char* help) { return begin(name, "histogram", help); }
 
-  void add(const auto& number, const std::string& labels = "") { line("", labels, sample_text(number)); }
+  void add(const auto& number, const std::string& labels = "") { line("", labels, number); }
   void add(const std::optional<uint64_t>& number) {
     if (number) add(*number);
   }
@@ -61,29 +63,30 @@ class Exposition {
     for (size_t i = 0; i < reading.at_most.size(); ++i) {
       const double bound =
           i < Histogram::kBoundsUs.size() ? static_cast<double>(Histogram::kBoundsUs[i]) / 1e6 : HUGE_VAL;
-      line("_bucket", labels + (labels.empty() ? "" : ",") + label("le", sample_text(bound)),
-           sample_text(reading.at_most[i]));
+      line("_bucket", labels + (labels.empty() ? "" : ",") + label("le", sample_text(bound)), reading.at_most[i]);
     }
-    line("_sum", labels, sample_text(static_cast<double>(reading.sum_ns) / 1e9));
-    line("_count", labels, sample_text(reading.count()));
+    line("_sum", labels, static_cast<double>(reading.sum_ns) / 1e9);
+    line("_count", labels, reading.count());
   }
 
-  std::string take() { return std::move(text_); }
+  op::Metrics take() { return std::move(out_); }
 
  private:
   Exposition& begin(const char* name, const char* type, const char* help) {
     name_ = name;
-    text_ += "# HELP " + name_ + " " + help + "\n# TYPE " + name_ + " " + type + "\n";
+    if (!wants_samples_) out_.text += "# HELP " + name_ + " " + help + "\n# TYPE " + name_ + " " + type + "\n";
     return *this;
   }
-  void line(const char* suffix, const std::string& labels, const std::string& value) {
-    text_.append(name_).append(suffix);
-    if (!labels.empty()) text_.append("{").append(labels).append("}");
-    text_.append(" ").append(value).append("\n");
+  void line(const char* suffix, const std::string& labels, auto value) {
+    if (wants_samples_) return out_.samples.push_back({name_ + suffix, labels, static_cast<double>(value)});
+    out_.text.append(name_).append(suffix);
+    if (!labels.empty()) out_.text.append("{").append(labels).append("}");
+    out_.text.append(" ").append(sample_text(value)).append("\n");
   }
 
+  const bool wants_samples_;
   std::string name_;
-  std::string text_;
+  op::Metrics out_;
 };
 
 void expose_role(Exposition& out, Node& node, const NodeStatus& status) {
@@ -363,9 +366,10 @@ void expose_databases(Exposition& out, const NodeStatus& status, const WalSizes&
 
 }  // namespace
 
-std::string metrics_text(Node& node, const NodeReport& report, const WalSizes& wals, const std::string& pattern) {
+op::Metrics collect_metrics(Node& node, const NodeReport& report, const WalSizes& wals, const std::string& pattern,
+                            bool wants_samples) {
   const Totals totals = totals_of(report, wals);
-  Exposition out;
+  Exposition out(wants_samples);
   expose_role(out, node, report.status);
   expose_replication(out, report.status, totals);
   expose_totals(out, report.status, totals);

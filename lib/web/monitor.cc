@@ -1,6 +1,10 @@
 #include "web/monitor.h"
 
+#include "base/json_writer.h"
 #include "json/json.h"
+#include "node/core/disk_monitor.h"
+#include "node/node.h"
+#include "node/status_reporter.h"
 #include "tls/crypto.h"
 #include "web/answers.h"
 #include "web/metrics_text.h"
@@ -53,13 +57,79 @@ std::string page_in_one_piece() {
   return html;
 }
 
+Status check_cluster_view(const op::GetCluster& request) {
+  return !request.view || request.view == "text" ? Status() : Error(ErrorCode::kInvalid, "view: is not 'text'");
+}
+
+std::string render_cluster(const op::GetCluster& request, const NodeStatus& status) {
+  if (request.view) return "cluster " + hex16(status.cluster_id) + "\n" + lease_text(status.lease);
+  JsonWriter json;
+  write_lease(json.begin_object().key("cluster_id").value(hex16(status.cluster_id)).key("lease"), status.lease);
+  return json.end_object().take();
+}
+
 }  // namespace
+
+std::optional<LocalFilesStatus> Monitor::local_files() const {
+  if (node_.options().fuse_other_files != OtherFiles::kLocal) return std::nullopt;
+  return count_local_files(node_.environment().files, node_.options().data_dir);
+}
+
+std::string Monitor::render(const op::GetStatus& request, NodeStatus status) const {
+  if (!request.view) return status_json(status);
+  return status_reply(std::move(status), *request.view, node_.environment().clock.wall_ms());
+}
+
+Status Monitor::run(const op::Call<op::GetStatus>& call) {
+  const auto report = [this, call](const std::optional<LocalFilesStatus>& files) {
+    node_.reporter().post_status(threads_.reply_to<NodeStatus>([this, call, files](NodeStatus status) {
+      status.local_files = files;
+      call.reply(render(call.request, std::move(status)));
+    }));
+  };
+  const bool counts_files = node_.options().fuse_other_files == OtherFiles::kLocal && !node_.disk().is_stalled() &&
+                            !threads_.is_stopping() && threads_.ensure_worker();
+  counts_files ? threads_.work([this] { return local_files(); }, report) : report(std::nullopt);
+  return {};
+}
+
+Status Monitor::run(const op::Call<op::GetCluster>& call) {
+  TRY(check_cluster_view(call.request));
+  node_.reporter().post_status(threads_.reply_to<NodeStatus>(
+      [call](const NodeStatus& status) { call.reply(render_cluster(call.request, status)); }));
+  return {};
+}
+
+Status Monitor::run(const op::Call<op::GetMetrics>& call) {
+  const auto measure = [this, wants_samples = call.request.wants_samples]() -> Result<op::Metrics> {
+    WalSizes wals;  // wals_ belongs to the shared reports
+    wals.refresh(node_);
+    return collect_metrics(node_, reporter_.of_node(), wals, "*", wants_samples);
+  };
+  threads_.work(measure, call.reply);
+  return {};
+}
+
+Status Monitor::share_report(const HttpExchangePtr& exchange, const op::GetStatus& request, Audience audience) {
+  const auto with_files = [this, request](const NodeReport& report) {
+    NodeStatus status = report.status;
+    status.local_files = local_files();
+    return render(request, std::move(status));
+  };
+  return reporter_.answer(exchange, request.content_type(), with_files, audience);
+}
+
+Status Monitor::share_report(const HttpExchangePtr& exchange, const op::GetCluster& request, Audience audience) {
+  TRY(check_cluster_view(request));
+  const auto render = [request](const NodeReport& report) { return render_cluster(request, report.status); };
+  return reporter_.answer(exchange, request.content_type(), render, audience);
+}
 
 Status Monitor::metrics(const HttpExchangePtr& exchange) {
   const std::string pattern = TRY(parameter(*exchange, "match", parse_pattern)).value_or("*");
   return reporter_.answer(exchange, kMetricsType, [this, pattern](const NodeReport& report) {
     wals_.refresh(node_);
-    return metrics_text(node_, report, wals_, pattern);
+    return collect_metrics(node_, report, wals_, pattern, /*wants_samples=*/false).text;
   });
 }
 

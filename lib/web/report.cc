@@ -79,8 +79,7 @@ std::vector<Reporter::Text> Reporter::render_all(const Renders& renders) {
     if (text) unsent_bytes += text->size();
     return !text;
   });
-  NodeReport report{node_.reporter().status(), {}};
-  add_lost(report, nullptr);
+  NodeReport report = of_node();
   const std::shared_ptr<const Situation> whole = report.status.application.situation;
   const auto for_readers = whole ? std::make_shared<const Situation>(without_arguments_and_output(*whole)) : nullptr;
   std::vector<Text> texts(renders.size());
@@ -92,6 +91,12 @@ std::vector<Reporter::Text> Reporter::render_all(const Renders& renders) {
     unsent_bytes += texts[i]->size();
   }
   return texts;
+}
+
+NodeReport Reporter::of_node() {
+  NodeReport report{node_.reporter().status(), {}};
+  add_lost(report, nullptr);
+  return report;
 }
 
 NodeReport Reporter::of_database(const std::shared_ptr<Database>& database) {

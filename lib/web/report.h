@@ -41,6 +41,8 @@ class Reporter final : private NodeWatcher {
   // audience share one rendering. kBusy: too many wait for one.
   Status answer(const HttpExchangePtr& exchange, const char* content_type, Render render,
                 Audience audience = Audience::kReaders);
+  // A report that is shared with nobody. For a worker.
+  NodeReport of_node();
   // A report with nothing of the status but this database, at a cost that does not grow with the others. For a worker.
   NodeReport of_database(const std::shared_ptr<Database>& database);
 

@@ -2,9 +2,7 @@
 
 #include <utility>
 
-#include "base/json_writer.h"
 #include "changelog/page_codec.h"
-#include "config/values.h"
 #include "node/output_gate.h"
 #include "web/answers.h"
 #include "web/backup_api.h"
@@ -19,10 +17,8 @@ constexpr size_t kToldBytesMax = 4096 * kToldLineBytes;
 // A repeated job may find nothing to change, and must not fail for ever.
 constexpr int64_t kRetriesFailMs = 60'000;
 
-Result<std::string> parse_mark(const std::string& text) {
-  if (text.size() == 2 * kMarkHalfDigits && text.find_first_not_of("0123456789abcdef") == std::string::npos)
-    return text;
-  return Error(ErrorCode::kInvalid, "is no mark of GET /sync");
+bool is_loss_mark(const std::string& text) {
+  return text.size() == 2 * kMarkHalfDigits && text.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
 Error writes_were_lost(const LastLoss& loss, const char* when) {
@@ -33,18 +29,14 @@ Error writes_were_lost(const LastLoss& loss, const char* when) {
 
 }  // namespace
 
-Status SyncApi::serve(const HttpExchangePtr& exchange) {
-  const int64_t timeout_ms = TRY(parameter(*exchange, "timeout", parse_duration_ms)).value_or(0);
+Status SyncApi::run(const op::Call<op::Sync>& call) {
+  const int64_t timeout_ms = call.request.timeout.count();
   if (timeout_ms > BackupApi::kSyncMaxMs) return Error(ErrorCode::kInvalid, "timeout: is over an hour");
-  Job job{TRY(parameter(*exchange, "since", parse_mark)), exchange->request().query("caller").value_or("")};
+  if (call.request.since && !is_loss_mark(*call.request.since))
+    return Error(ErrorCode::kInvalid, "since: is no mark of GET /sync");
   if (syncs_ == kSyncsMax) return too_many("waits");
   ++syncs_;
-  if (exchange->request().method != "POST") {
-    show_mark(exchange);
-    return {};
-  }
-  const auto reply = threads_.reply_to<Status>(
-      [this, exchange, job = std::move(job)](const Status& reached) { finish(exchange, job, reached); });
+  const auto reply = threads_.reply_to<Status>([this, call](const Status& reached) { finish(call, reached); });
   OutputGate& outputs = node_.outputs();
   if (!node_.takes_writes()) {
     reply(node_.read_only());
@@ -56,31 +48,29 @@ Status SyncApi::serve(const HttpExchangePtr& exchange) {
   return {};
 }
 
-void SyncApi::show_mark(const HttpExchangePtr& exchange) {
-  const auto answer = [this, exchange](const Result<std::optional<LastLoss>>& loss) {
+Status SyncApi::run(const op::Call<op::GetLossMark>& call) {
+  if (syncs_ == kSyncsMax) return too_many("waits");
+  ++syncs_;
+  const auto answer = [this, call](const Result<std::optional<LastLoss>>& loss) {
     --syncs_;
-    if (!loss.ok()) return respond_error(*exchange, loss.error());
-    JsonWriter json;
-    json.begin_object().key("mark").value(mark_of(loss.value()));
-    if (const std::optional<LastLoss>& last = loss.value()) json.key("last_loss_ms_ago").value(last->age_ms);
-    exchange->respond(200, kJsonType, json.end_object().take());
+    if (!loss.ok()) return call.reply(loss.error());
+    call.reply(op::LossMark{mark_of(loss.value()), loss.value().transform([](auto& last) { return last.age_ms; })});
   };
   threads_.work([this] { return last_loss(); }, answer);
+  return {};
 }
 
 // A caller without a mark hears of a loss only in place of a success, as it may try again after any other failure.
-void SyncApi::finish(const HttpExchangePtr& exchange, const Job& job, const Status& reached) {
-  const auto check = [this, job, reached]() -> Status {
-    if (reached.ok() || job.mark) TRY(check_nothing_lost(job));
+void SyncApi::finish(const op::Call<op::Sync>& call, const Status& reached) {
+  const auto check = [this, job = call.request, reached]() -> Status {
+    if (reached.ok() || job.since) TRY(check_nothing_lost(job));
     return reached;
   };
-  threads_.work(check, [this, exchange](const Status& confirmed) {
+  threads_.work(check, [this, call](const Status& confirmed) {
     --syncs_;
-    if (!confirmed.ok()) return respond_error(*exchange, confirmed.error());
+    if (!confirmed.ok()) return call.reply(confirmed.error());
     const DurabilityOptions& durability = node_.options().durability;
-    JsonWriter json;
-    json.begin_object().key("durability").value(durability.otherwise.words());
-    exchange->respond(200, kJsonType, json.key("has_waited").value(durability.wants_copies()).end_object().take());
+    call.reply(op::Synced{durability.otherwise.words(), durability.wants_copies()});
   });
 }
 
@@ -92,15 +82,15 @@ std::string SyncApi::mark_of(const std::optional<LastLoss>& loss) {
   return hex16(node_.node_file().node().value) + hex16(loss ? loss->id : 0);
 }
 
-Status SyncApi::check_nothing_lost(const Job& job) {
+Status SyncApi::check_nothing_lost(const op::Sync& job) {
   const std::optional<LastLoss> loss = TRY(last_loss());
-  if (!job.mark) {
+  if (!job.since) {
     if (!loss || TRY(may_have_repeated(*loss, job.caller))) return {};
     return writes_were_lost(*loss, "which may be this job's: run the job again, not just the sync");
   }
   const std::string mark = mark_of(loss);
-  if (*job.mark == mark) return {};
-  if (loss && job.mark->starts_with(mark.substr(0, kMarkHalfDigits)))
+  if (*job.since == mark) return {};
+  if (loss && job.since->starts_with(mark.substr(0, kMarkHalfDigits)))
     return writes_were_lost(*loss, "after the job had begun");
   return Error(ErrorCode::kDiverged, "the job has begun on another node, or with another data directory");
 }

@@ -14,8 +14,8 @@
 
 #include "base/mutex.h"
 #include "db/state/last_loss.h"
-#include "http/exchange.h"
 #include "node/node.h"
+#include "web/operations.h"
 #include "web/web_threads.h"
 
 namespace litefs {
@@ -24,22 +24,17 @@ class SyncApi {
  public:
   SyncApi(Node& node, WebThreads& threads) : node_(node), threads_(threads) {}
 
-  // An error is the answer.
-  Status serve(const HttpExchangePtr& exchange);
+  Status run(const op::Call<op::GetLossMark>& call);
+  Status run(const op::Call<op::Sync>& call);
 
  private:
-  struct Job {
-    std::optional<std::string> mark;
-    std::string caller;  // counts without a mark
-  };
   static constexpr size_t kSyncsMax = 1024;
 
-  void show_mark(const HttpExchangePtr& exchange);
-  void finish(const HttpExchangePtr& exchange, const Job& job, const Status& reached);
+  void finish(const op::Call<op::Sync>& call, const Status& reached);
   // These are for workers.
   Result<std::optional<LastLoss>> last_loss();
   std::string mark_of(const std::optional<LastLoss>& loss);
-  Status check_nothing_lost(const Job& job);
+  Status check_nothing_lost(const op::Sync& job);
   std::string content_stamp();
   Result<bool> may_have_repeated(const LastLoss& loss, const std::string& caller);
 

@@ -52,10 +52,14 @@ class WebThreads {
 
   // A long job looks at this, and ends early. Any thread.
   bool is_stopping() const { return is_stopping_; }
-  // When the loop has stopped: waits for the jobs, and drops their answers.
-  void stop() {
+  // Waits for the jobs. Later jobs are dropped, but reply_to() still works. Any thread but the loop's.
+  void stop_workers() {
     is_stopping_ = true;
     workers_.stop();
+  }
+  // When the loop has stopped: waits for the jobs, and drops their answers.
+  void stop() {
+    stop_workers();
     {
       MutexLock lock(door_->mutex);
       door_->loop = nullptr;

@@ -5,8 +5,6 @@
 
 #include "base/error_cause.h"
 #include "embed/ipc_protocol.h"
-#include "node/admin/export_stream.h"
-#include "node/admin/local_requests.h"
 #include "repl/wire_cluster.h"
 #include "test.h"
 #include "tls/crypto.h"
@@ -19,42 +17,6 @@ TEST_CASE("a handoff that is worth asking for again is refused in the words of t
   CHECK(text == wire::Handoff::kLater);
   CHECK(wire::Handoff{.text = text}.refusal().cause() == ErrorCause::kHandoffLater);
   CHECK(wire::Handoff{.text = "no"}.refusal().cause() == ErrorCause::kNone);
-}
-
-TEST_CASE("a deletion that could not be undone is refused in words that the command knows") {
-  const std::string line =
-      "error: 'a' is not deleted, as its last state cannot be kept: full; 'litefs delete --force' deletes it for "
-      "good\n";
-  CHECK(local_error(not_kept_error("a", Error(ErrorCode::kNoSpace, "full"))) == line);
-  CHECK(parse_local_error(line).cause() == ErrorCause::kNotKept);
-}
-
-TEST_CASE("a refusal has its code in a second line, which the releases neither send nor read") {
-  const std::string refusal = local_refusal(Error(ErrorCode::kNotFound, "no\nsuch"));
-  CHECK(refusal == "error: no such\nnot found\n");
-  CHECK(parse_local_error(refusal).code() == ErrorCode::kNotFound);
-  CHECK(parse_local_error(refusal).message() == "no such");
-  CHECK(parse_local_error("error: no such\n").code() == ErrorCode::kInvalid);
-  CHECK(parse_local_error("error: no such\na later code\n").code() == ErrorCode::kInvalid);
-}
-
-TEST_CASE("an import over a broken database is refused in the words of the releases") {
-  const std::string line = "error: 'a' is stopped; an import has to delete it first\n";
-  CHECK(local_error(as_broken_database(Error(ErrorCode::kBusy, "'a' is stopped"))) == line);
-  CHECK(parse_local_error(line).cause() == ErrorCause::kBrokenDatabase);
-  CHECK(parse_local_error("error: 'a' is fenced\n").cause() == ErrorCause::kNone);
-}
-
-TEST_CASE("an export tells of a damaged page in the words of the releases") {
-  const TempDir dir;
-  const auto files = posix_file_system();
-  const auto cause_of = [&](const std::string& text) {
-    ExportReceiver receiver(*files, dir.path() + "/copy");
-    return receiver.take(ExportSource::failure(Error(ErrorCode::kCorrupt, text))).error().cause();
-  };
-  CHECK(std::string(kPageIsDamaged) == " does not match its checksum");
-  CHECK(cause_of("page 3 of a does not match its checksum; see 'litefs verify'") == ErrorCause::kDamagedPage);
-  CHECK(cause_of("the disk is gone") == ErrorCause::kNone);
 }
 
 TEST_CASE("a node tells its state and status to other processes in the bytes of the releases") {

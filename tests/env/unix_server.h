@@ -10,6 +10,7 @@
 #include <string>
 #include <thread>
 
+#include "http/message.h"
 #include "test.h"
 
 namespace litefs::test {
@@ -46,12 +47,18 @@ class UnixServer {
   UnixServer(const UnixServer&) = delete;
   UnixServer& operator=(const UnixServer&) = delete;
 
-  // Everything until the other side ends its direction.
-  static std::string read_request(int fd) {
-    std::string request;
-    char buffer[256];
-    for (ssize_t n; (n = read(fd, buffer, sizeof buffer)) > 0;) request.append(buffer, static_cast<size_t>(n));
-    return request;
+  // Reads the head of an HTTP request.
+  static RequestHead read_request(int fd) {
+    std::string head;
+    for (char c = 0; !head.ends_with("\r\n\r\n") && read(fd, &c, 1) == 1;) head += c;
+    const size_t target = head.find(' ') + 1;
+    return {.method = head.substr(0, target - 1), .target = head.substr(target, head.find(' ', target) - target)};
+  }
+  // Sends a response that ends with the connection. `error` is the header that a node adds to a refusal.
+  static void respond(int fd, const std::string& body, int status = 200, const std::string& error = "") {
+    ResponseHead head{.status = status};
+    if (!error.empty()) head.headers.add("Litefs-Error", error);
+    write_all(fd, head.text() + body);
   }
   static void write_all(int fd, const std::string& text) {
     size_t done = 0;

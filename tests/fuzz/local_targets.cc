@@ -1,37 +1,11 @@
-// What the processes of one machine say to each other, through status.sock and clients.sock.
+// What the processes of one machine say to each other, through api.sock and clients.sock.
 #include "embed/ipc_protocol.h"
 #include "fuzz/memory_files.h"
 #include "fuzz/records.h"
 #include "node/admin/export_stream.h"
-#include "node/admin/local_requests.h"
 
 namespace litefs::fuzz {
 namespace {
-
-// Input: a line.
-void fuzz_request(ByteView input) {
-  const Result<LocalRequest> request = parse_local_request(text_of(input));
-  if (!request.ok()) {
-    const std::string answer = local_error(request.error());
-    CHECK_EQ(answer.find('\n'), answer.size() - 1);
-    return;
-  }
-  const std::string& argument = request.value().argument;
-  CHECK_LE(argument.size(), input.size());
-  for (const auto line : {import_request, export_request, delete_request, handoff_request, cluster_request,
-                          verify_request, position_request}) {
-    CHECK_EQ(parse_local_request(line(argument)).value().argument, argument);
-  }
-}
-
-Inputs request_seeds() {
-  return {copy_of("json\n"),
-          copy_of(import_request("a/b.db")),
-          copy_of(delete_request("a.db")),
-          copy_of(promote_request(true)),
-          copy_of(cluster_request("list json")),
-          copy_of("export 2 a.db\r\n")};
-}
 
 // Input: frames of an export, each as its type and payload. Type 0 stands for bytes without a frame around them.
 void fuzz_export(ByteView input) {
@@ -102,10 +76,6 @@ Inputs ipc_seeds() {
 
 }  // namespace
 
-Targets local_targets() {
-  return {{"local-request", request_seeds, fuzz_request},
-          {"export", export_seeds, fuzz_export},
-          {"ipc", ipc_seeds, fuzz_ipc}};
-}
+Targets local_targets() { return {{"export", export_seeds, fuzz_export}, {"ipc", ipc_seeds, fuzz_ipc}}; }
 
 }  // namespace litefs::fuzz

@@ -13,7 +13,7 @@ fuzzed_sources = []
 foreach file : ['backup/format/catalog', 'backup/format/format_object', 'backup/format/index_codec',
     'backup/format/object_id', 'backup/format/timeline', 'backup/read/restore_plan', 'backup/write/retention',
     'db/state/paths', 'config/hostname', 'db/apply/snapshot_codec', 'db/apply/snapshot_load', 'db/state/page_sums',
-    'embed/ipc_protocol', 'node/admin/export_stream', 'node/admin/local_requests', 'node/authority/roster',
+    'embed/ipc_protocol', 'node/admin/export_stream', 'node/authority/roster',
     'proxy/cookie', 'proxy/rewrite', 'migrate/ltx', 'migrate/lz4_frame']
   fuzzed_sources += files('../../lib' / file + '.cc')
 endforeach

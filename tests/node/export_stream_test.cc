@@ -1,8 +1,8 @@
+#include "base/error_cause.h"
 #include "node/admin/export_stream.h"
 
 #include "db/capture/capture_gate.h"
 #include "db/node_fixture.h"
-#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {
@@ -128,6 +128,10 @@ TEST_CASE("a node's reason for not going on arrives") {
   REQUIRE_FALSE(taken.ok());
   CHECK(taken.error().code() == ErrorCode::kUnavailable);
   CHECK(taken.error().message() == "the disk is gone");
+  CHECK(taken.error().cause() == ErrorCause::kNone);
+  const Error damaged(ErrorCode::kCorrupt, "page 3", ErrorCause::kDamagedPage);
+  taken = ExportReceiver(*files, dir.file("other")).take(ExportSource::failure(damaged));
+  CHECK(taken.error().cause() == ErrorCause::kDamagedPage);
 }
 
 TEST_CASE("a database without content is not exported") {
@@ -136,22 +140,6 @@ TEST_CASE("a database without content is not exported") {
   auto head = ExportSource(node.start_primary("app.db", 1), 1).next();
   REQUIRE_FALSE(head.ok());
   CHECK(head.error().code() == ErrorCode::kNotFound);
-}
-
-TEST_CASE("requests to the local socket") {
-  auto kind = [](const std::string& line) { return parse_local_request(line).value().kind; };
-  CHECK(kind("json\n") == LocalRequest::Kind::kStatus);
-  CHECK(kind("importx") == LocalRequest::Kind::kStatus);
-  CHECK(kind("") == LocalRequest::Kind::kStatus);
-  CHECK(kind(import_request("a b.db")) == LocalRequest::Kind::kImport);
-  CHECK(kind(export_request("x")) == LocalRequest::Kind::kExport);
-  CHECK(parse_local_request(import_request("a b.db")).value().argument == "a b.db");
-  for (const char* other : {"import 2 db\n", "export ", "export db"}) {
-    Result<LocalRequest> request = parse_local_request(other);
-    REQUIRE_FALSE(request.ok());
-    CHECK(request.error().code() == ErrorCode::kUnsupported);
-  }
-  CHECK(local_error(Error(ErrorCode::kIo, "two\nlines")) == "error: two lines\n");
 }
 
 }  // namespace

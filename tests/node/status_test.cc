@@ -222,12 +222,12 @@ TEST_CASE("names cannot steer the terminal") {
 }
 
 TEST_CASE("a request is answered in the form it asks for") {
-  CHECK(status_reply(primary(), "json\n", 0) == status_json(primary()));
-  CHECK(status_reply(primary(), "text", 0) == status_text(primary(), 0));
+  CHECK(status_reply(primary(), {.json = true}, 0) == status_json(primary()));
+  CHECK(status_reply(primary(), {}, 0) == status_text(primary(), 0));
   NodeStatus starting = primary();
   starting.role = NodeRole::kStarting;
-  CHECK(status_reply(starting, "json", 0) == "starting\n" + status_json(starting));
-  CHECK(status_reply(primary(), "GET / HTTP/1.1\r\n", 0).rfind("error: ", 0) == 0);
+  CHECK(status_reply(starting, {.json = true}, 0) == "starting\n" + status_json(starting));
+  CHECK_FALSE(parse_status_request("GET / HTTP/1.1\r\n"));
 }
 
 TEST_CASE("sizes and durations have few digits") {
@@ -259,7 +259,7 @@ TEST_CASE("of many databases those are shown that need a look, a page, or what a
   }
   many.databases[50].state = DatabaseState::kStopped;
   auto says = [&](const StatusView& view, const std::string& text) {
-    return status_reply(many, status_request(view), 0).find(text) != std::string::npos;
+    return status_reply(many, *parse_status_request(status_request(view)), 0).find(text) != std::string::npos;
   };
   CHECK(says({}, "100 databases, 300 MB, with logs of 200 KB: 99 ready, 1 stopped"));
   CHECK(says({}, "\ntenant150  "));
@@ -270,7 +270,7 @@ TEST_CASE("of many databases those are shown that need a look, a page, or what a
   CHECK(says({.pattern = "tenant11?"}, "\ntenant119  "));
   CHECK_FALSE(says({.pattern = "tenant11?"}, "tenant120"));
   CHECK(says({.pattern = "other"}, "there is no database 'other'"));
-  const std::string json = status_reply(many, status_request({.json = true}), 0);
+  const std::string json = status_reply(many, {.json = true}, 0);
   CHECK(at(json, "$.databases[99].name") == "tenant199");
   CHECK_FALSE(parse_status_request("text tenant1"));
   CHECK_FALSE(parse_status_request("texts"));

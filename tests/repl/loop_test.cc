@@ -317,7 +317,7 @@ TEST_CASE(
     "peers") {
   TempDir dir;
   Loop loop;
-  std::string path = dir.file("status.sock");
+  std::string path = dir.file("local.sock");
   {
     // A leftover: bound and never listened on again.
     sockaddr_un address{};

@@ -118,14 +118,25 @@ def fill(node):
     node.sql(DATABASE, f"CREATE TABLE t AS SELECT '{CONTENT}'")
 
 
+def rows_of_table():
+    """The method, path and role of each row in the source of the node's table."""
+    source = (TOP / "lib/web/api.cc").read_text()
+    table = source[source.index("Api::kRoutes[] = {"):].partition("\n};")[0]
+    routes = {name: route for name, *route in re.findall(
+        r'struct (\w+) \{\s+static constexpr std::string_view kMethod = "(\w+)", kPath = "([^"]+)"',
+        (TOP / "lib/web/operations.h").read_text())}
+    rows = re.findall(r'\{"([A-Z]+)", "(/[^"]*)",\s+AccessRole::k(\w+)', table)
+    typed = re.findall(r"operation<op::(\w+),[^(]+\(\s*AccessRole::k(\w+)", table)
+    rows += [(*routes[name], role) for name, role in typed]
+    assert len(rows) == table.count("AccessRole::")
+    return [(method, path, role.lower()) for method, path, role in rows]
+
+
 class Callers(SecureCase):
     def test_each_route_of_the_node_and_of_openapi_has_an_entry(self):
-        source = (TOP / "lib/web/api.cc").read_text()
-        table = source[source.index("Api::kRoutes[] = {"):].partition("\n};")[0]
-        rows = re.findall(r'\{(?:"(/[^"]*)"|[\w:]+),\s+(?:kReads|"([^"]+)"),\s+AccessRole::k(\w+)', table)
-        self.assertEqual(len(rows), table.count("AccessRole::"))
-        self.assertEqual({(path or "/databases/", verbs or "GET, HEAD", role.lower()) for path, verbs, role in rows},
-                         {(path.partition("{")[0], ", ".join(one.answers), one.role) for path, one in ROUTES.items()})
+        self.assertEqual({row for row in rows_of_table() if not row[1].startswith("/local/")},
+                         {(method, path.removesuffix("/wait"), one.role)
+                          for path, one in ROUTES.items() for method in one.answers if method != "HEAD"})
         described = {(path, method.upper()): operation["security"]
                      for path, operations in openapi.DOCUMENT["paths"].items()
                      for method, operation in operations.items()}
@@ -188,6 +199,20 @@ class Callers(SecureCase):
                 before = state()
                 self.check_row(connect, token, role, why, database)
                 self.assertEqual(state() != before, role == "admin")
+
+    def test_local_routes_exist_only_on_the_socket_and_not_for_web_pages(self):
+        node = self.node(security={"secret": self.secret, "accept-plain": True}).start()
+        fill(node)
+        admin = node.token("admin")
+        routes = [(method, f"{path}?name={DATABASE}") for method, path, _ in rows_of_table() if "/local/" in path]
+        self.assertGreater(len(routes), 5)
+        for method, target in routes:
+            for connect, token in (plain(node), None), (tls(node), admin):
+                with connect() as connection:
+                    self.assertEqual(ask(connection, method, target, token).text, "404 page not found\n", target)
+            with local(node)() as connection, connection.makefile() as answer:
+                connection.sendall(f"{method} {target} HTTP/1.0\r\nOrigin: http://example.com\r\n\r\n".encode())
+                self.assertIn(" 403 ", answer.readline(), target)
 
     def test_a_token_of_a_read_replica_holds_for_one_route_of_the_primary(self):
         node, = self.secure_cluster(1)

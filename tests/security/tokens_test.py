@@ -131,8 +131,7 @@ class Tokens(SecureCase):
         node.sql("app.db", "CREATE TABLE t(x)")
         for words in (["list"], ["position", "app.db"], ["wait"], ["token", "new", "-role", "read"]):
             self.assertEqual(self.remote(*words, "-data", node.data).returncode, 0, words)
-        for name in ("api.sock", "status.sock"):
-            self.assertEqual((node.data / name).stat().st_mode & 0o777, 0o600)
+        self.assertEqual((node.data / "api.sock").stat().st_mode & 0o777, 0o600)
 
     def test_other_users_cannot_read_the_change_logs(self):
         self.assertEqual((self.node().start().data / "meta").stat().st_mode & 0o007, 0)
@@ -160,7 +159,7 @@ class Tokens(SecureCase):
         node.output("delete", "b.db")
         log = node.log.read_text()
         self.assertRegex(log, f'admin request request="POST /import name=b.db" by="token {made["id"]} .deploy. at 127')
-        self.assertRegex(log, f'admin request request="delete 1 b.db" by="uid {os.getuid()}, pid')
+        self.assertRegex(log, f'admin request request="POST /local/delete name=b.db" by="uid {os.getuid()}, pid')
         self.assertNotIn(made["token"].split(".")[-1], log)
 
     def test_a_damaged_list_stops_the_start(self):

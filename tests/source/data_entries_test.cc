@@ -66,7 +66,7 @@ TEST_CASE("the product uses only entries of the table, and reaches kept copies t
   const std::set<std::string> no_entries = {".", "dbs", "at"};
   const std::multimap<std::string, std::string> users = users_of_data_entries();
   CHECK(users.count("meta") > 0);
-  CHECK(users.count("status.sock") > 0);
+  CHECK(users.count("api.sock") > 0);
   for (const auto& use : users) {
     INFO(use.second, " uses DATA/", use.first);
     const DataEntry* const entry = find_data_entry(use.first);

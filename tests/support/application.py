@@ -27,10 +27,14 @@ def status_of(data):
     """What `litefs status --json` says of the node of that data directory; empty where no node runs."""
     try:
         with socket.socket(socket.AF_UNIX) as asker:
-            asker.connect(f"{sockets_of(data)}/status.sock")
-            asker.sendall(b"json\n")
+            if os.path.exists(earlier := f"{sockets_of(data)}/status.sock"):  # of a release before 0.6.0
+                asker.connect(earlier)
+                asker.sendall(b"json\n")
+            else:
+                asker.connect(f"{sockets_of(data)}/api.sock")
+                asker.sendall(b"GET /status HTTP/1.0\r\n\r\n")
             with asker.makefile() as answer:
-                return json.loads(answer.read().removeprefix("starting\n"))
+                return json.loads("{" + answer.read().partition("{")[2])
     except (OSError, ValueError):
         return {}
 

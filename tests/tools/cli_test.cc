@@ -15,6 +15,7 @@
 #include "litefs/litefs.h"
 #include "node/core/version.h"
 #include "node/status/status.h"
+#include "node/status/status_view.h"
 #include "sqlite/header.h"
 #include "tools/daemon/cli_config.h"
 #include "tools/daemon/cli_log.h"
@@ -197,15 +198,16 @@ TEST_CASE("status asks the node for the form that is wanted") {
   SUBCASE("that serves") { status.role = NodeRole::kReplica; }
   SUBCASE("that is still starting") { code = 3; }
   auto serve = [&status](int fd) {
-    test::UnixServer::write_all(fd, status_reply(status, test::UnixServer::read_request(fd), 0));
+    const std::string view = test::UnixServer::read_request(fd).query("view").value();
+    test::UnixServer::respond(fd, status_reply(status, parse_status_request(view).value(), 0));
   };
   for (std::vector<std::string> words : {std::vector<std::string>{"status"},
                                          {"status", "--json"},
                                          {"status", "-data", "data"},
                                          {"status", "-config", "litefs.yml", "-json"}}) {
     bool json = words.back().find("json") != std::string::npos;
-    std::filesystem::remove(shell.path("data/status.sock"));
-    test::UnixServer node(shell.path("data"), kStatusSocketName, serve);
+    std::filesystem::remove(shell.path("data/api.sock"));
+    test::UnixServer node(shell.path("data"), kApiSocketName, serve);
     REQUIRE(chdir(shell.path("").c_str()) == 0);
     CHECK(shell.litefs(words) == code);
     CHECK(shell.out == (json ? status_json(status) : status_text(status, 0)));
@@ -224,14 +226,14 @@ TEST_CASE("status without a node says so and names the data directory") {
 TEST_CASE("an answer of nothing, and one that is an error, are failures") {
   Shell shell;
   {
-    test::UnixServer node(shell.path(""), kStatusSocketName, [](int) {});
+    test::UnixServer node(shell.path(""), kApiSocketName, [](int) {});
     CHECK(shell.litefs({"status", "-data", shell.path("")}) == 1);
     CHECK(contains(shell.err, "is stopping"));
   }
-  std::filesystem::remove(shell.path(kStatusSocketName));
-  test::UnixServer node(shell.path(""), kStatusSocketName, [](int fd) {
+  std::filesystem::remove(shell.path(kApiSocketName));
+  test::UnixServer node(shell.path(""), kApiSocketName, [](int fd) {
     test::UnixServer::read_request(fd);
-    test::UnixServer::write_all(fd, "error: no\n");
+    test::UnixServer::respond(fd, "no\n", 400, error_code_name(ErrorCode::kInvalid));
   });
   CHECK(shell.litefs({"status", "-data", shell.path("")}) == 1);
   CHECK(shell.err == "litefs: the node answers: no\n");
@@ -247,32 +249,32 @@ TEST_CASE("import and export find the node as status does, and say what it answe
   std::filesystem::create_directory(shell.path("data"));
   std::string request;
   auto refuse = [&](int fd) {
-    request = test::UnixServer::read_request(fd);
-    test::UnixServer::write_all(fd, "error: this node is a replica\n");
+    request = test::UnixServer::read_request(fd).target;
+    test::UnixServer::respond(fd, "this node is a replica\n", 503, error_code_name(ErrorCode::kReadOnly));
   };
   {
-    test::UnixServer node(shell.path("data"), kStatusSocketName, refuse);
+    test::UnixServer node(shell.path("data"), kApiSocketName, refuse);
     REQUIRE(chdir(shell.path("").c_str()) == 0);
     CHECK(shell.litefs({"import", "--", "-file", "my db"}) == 1);
   }
-  CHECK(request == "import 1 my db\n");
+  CHECK(request == "/local/check-import?name=my%20db");
   CHECK(shell.err == "litefs: this node is a replica\n");
-  std::filesystem::remove(shell.path("data/status.sock"));
+  std::filesystem::remove(shell.path("data/api.sock"));
   {
-    test::UnixServer node(shell.path("data"), kStatusSocketName, refuse);
+    test::UnixServer node(shell.path("data"), kApiSocketName, refuse);
     REQUIRE(chdir(shell.path("").c_str()) == 0);
     CHECK(shell.litefs({"export", "my db", "--force", "copy"}) == 1);
   }
-  CHECK(request == "export 1 my db\n");
+  CHECK(request == "/local/export?name=my%20db");
   CHECK(shell.err == "litefs: this node is a replica\n");
   CHECK_FALSE(std::filesystem::exists(shell.path("copy")));
 }
 
-TEST_CASE("a name that would not stay in its line is refused before anything is sent") {
+TEST_CASE("a name with a control character is refused before anything is sent") {
   Shell shell;
   int asked = 0;
   {
-    test::UnixServer node(shell.path(""), kStatusSocketName, [&](int) { ++asked; });
+    test::UnixServer node(shell.path(""), kApiSocketName, [&](int) { ++asked; });
     for (std::vector<std::string> words :
          {std::vector<std::string>{"import", "-data", shell.path(""), "x", "two\nlines.db"},
           {"export", "-data", shell.path(""), "two\nlines.db", shell.path("copy")}}) {
@@ -316,9 +318,10 @@ TEST_CASE("an export replaces nothing but a regular file, and says what is in th
 
 TEST_CASE("an export that the node breaks off leaves no file") {
   Shell shell;
-  for (const std::string& answer : {std::string("ok\n"), std::string("ok\nX\4\0\0\0gone", 12), std::string("what")}) {
-    std::filesystem::remove(shell.path(kStatusSocketName));
-    test::UnixServer node(shell.path(""), kStatusSocketName, [&](int fd) {
+  const std::string ok = ResponseHead().text();
+  for (const std::string& answer : {ok, ok + std::string("X\5\0\0\0\0gone", 10), std::string("what")}) {
+    std::filesystem::remove(shell.path(kApiSocketName));
+    test::UnixServer node(shell.path(""), kApiSocketName, [&](int fd) {
       test::UnixServer::read_request(fd);
       test::UnixServer::write_all(fd, answer);
     });

@@ -1,5 +1,6 @@
 test_cli = executable('test_cli',
-  files('c_functions_test.cc', 'cli_test.cc', 'exec_test.cc', 'json_test.cc', 'ltx_test.cc', 'progress_test.cc'),
+  files('c_functions_test.cc', 'cli_test.cc', 'exec_test.cc', 'json_test.cc', 'ltx_test.cc', 'node_client_test.cc',
+    'progress_test.cc'),
   dependencies: [cli_dep, test_main_dep], override_options: test_options,
   cpp_args: test_args + ['-DLITEFS_SOURCE_DIR="' + meson.project_source_root() + '"'])
 test('cli', test_cli, timeout: test_seconds)

@@ -126,6 +126,15 @@ class InOwner(LinkedCase):
         self.assertEqual(app.ok("verify_backup"), [["app.db", 1, self.second]])
         self.assertEqual(app.ok("list_backup")[-1], ["app.db", self.second])
 
+    def test_the_process_that_runs_the_node_needs_no_socket(self):
+        app = self.primary.app
+        (self.primary.data / "api.sock").unlink()
+        for verb in "status", "metrics", "list_metrics", "sync", "members", "verify", "verify_backup":
+            app.ok(verb)
+        app.ok("export", database="app.db", file=self.top / "copy.db")
+        self.assertEqual(self.rows_in(self.top / "copy.db"), [1, 2])
+        self.fails(UNSUPPORTED, app, "change_members", action=ADD, member="http://127.0.0.1:1")
+
     def test_history_and_diff(self):
         app = self.app
         third = app.write("BEGIN", "DELETE FROM t WHERE x = 1", "CREATE TABLE u(a, b, c, d)",

@@ -178,6 +178,9 @@ class Paths(Api):
                 self.assertEqual(request(node.port, path, method, host="192.0.2.1").status, far)
             self.ask(node, "/promote", 403, "POST", headers={"Origin": "http://example.com"})
             self.assertEqual(request(node.port, "/info", host="192.0.2.1").status, 200)
+            node.sql("app.db", TABLE)
+            for words in ("promote",), ("export", "app.db", "copy.db"), ("verify",), ("delete", "app.db"):
+                node.output(*words)
 
     def test_no_page_exports_through_a_browser_and_programs_do_by_any_host_name(self):
         node = self.node().start()
@@ -204,6 +207,19 @@ class Paths(Api):
                 client.shutdown(socket.SHUT_WR)
                 text = answers.read()
             self.assertEqual((text.count(b"HTTP/1.1 200 OK"), text.count(b" GMT\r\n")), (len(asked), len(asked)))
+
+    def test_the_local_socket_tells_the_status_while_a_stop_waits_for_the_backup(self):
+        store = self.top / "store"
+        node = self.node(backup={"url": f"file://{store}", "stop-timeout": "10m"}, durability={"level": "async"})
+        node.start().sql("app.db", TABLE)
+        node.output("backup", "sync", "-timeout", "10m")
+        store.rename(self.top / "elsewhere")
+        store.touch()
+        node.sql("app.db", ROW)
+        node.process.terminate()
+        until(lambda: "is stopping" in node.litefs("list").stderr)
+        self.assertEqual([database["name"] for database in node.status()["databases"]], ["app.db"])
+        node.kill()
 
     def test_silent_connections_keep_neither_clients_nor_replicas_out(self):
         primary, replica = self.cluster(2, start=False)

@@ -9,5 +9,4 @@ env_sources += files(
   'runtime_uv.cc',
   'stream_uv.cc',
   'unix_address.cc',
-  'unix_client.cc',
 )

@@ -38,8 +38,8 @@ ExportSource::~ExportSource() {
 
 Bytes ExportSource::failure(const Error& error) {
   Bytes out;
-  std::string text = error.message().substr(0, kExportFrameBytesMax);
-  add_frame(out, 'X', as_bytes(text));
+  const char is_damaged = error.cause() == ErrorCause::kDamagedPage ? 1 : 0;
+  add_frame(out, 'X', as_bytes((is_damaged + error.message()).substr(0, kExportFrameBytesMax)));
   return out;
 }
 
@@ -77,7 +77,10 @@ Status ExportSource::add_head(Bytes& out) {
 }
 
 Status ExportSource::add_pages(Bytes& out) {
-  Bytes pages = TRY(copier_.read_from(&next_, kPieceBytes / start_.page_size + 1));
+  Result<Bytes> read = copier_.read_from(&next_, kPieceBytes / start_.page_size + 1);
+  if (!read.ok() && read.error().code() == ErrorCode::kCorrupt && !database_->info().damage.empty())
+    return Error(ErrorCode::kCorrupt, read.error().message(), ErrorCause::kDamagedPage);
+  const Bytes pages = TRY(std::move(read));
   if (pages.empty()) return add_target(out);
   add_frame(out, 'P', pages);
   return {};
@@ -144,10 +147,9 @@ Status ExportReceiver::take(ByteView bytes) {
 }
 
 Status ExportReceiver::take_frame(uint8_t type, ByteView payload) {
-  if (type == 'X') {
-    std::string text(reinterpret_cast<const char*>(payload.data()), payload.size());
-    const bool is_damaged = text.find(kPageIsDamaged) != std::string::npos;
-    return Error(ErrorCode::kUnavailable, text, is_damaged ? ErrorCause::kDamagedPage : ErrorCause::kNone);
+  if (type == 'X' && !payload.empty()) {
+    const std::string text(payload.begin() + 1, payload.end());
+    return Error(ErrorCode::kUnavailable, text, payload[0] != 0 ? ErrorCause::kDamagedPage : ErrorCause::kNone);
   }
   if (ended_ || (type == 'H') != (load_ == nullptr)) {
     return Error(ErrorCode::kCorrupt, "export stream: a frame is out of place");

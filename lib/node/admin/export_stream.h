@@ -1,5 +1,5 @@
 // A copy of one database in one committed state, on its way from a node to a program of the same
-// machine (local_requests.h: the request "export").
+// machine.
 //
 // The node sends frames: u8 type, u32 length (at most kExportFrameBytesMax), payload; all numbers
 // little-endian.
@@ -11,7 +11,7 @@
 //   R  a piece of a change record
 //   E  that record is complete
 //   Z  the end: all is there
-//   X  text: the copy failed, for this reason; nothing follows
+//   X  u8 whether a damaged page is the cause, then text: why the copy failed; nothing follows
 //
 // H comes first and once, then P's, then T, then the records from the start to T's state, then Z. A
 // stream that ends without Z or X was cut. The copy is fuzzy: pages are read one after the other

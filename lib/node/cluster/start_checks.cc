@@ -58,7 +58,7 @@ Status try_making_lease(const NodeEnvironment& env, const Options& options) {
 }  // namespace
 
 Status check_data_path(FileSystem& files, const std::string& data_dir) {
-  const size_t path_bytes_max = kSocketPathBytesMax - 1 - std::string_view(kStatusSocketName).size();
+  const size_t path_bytes_max = kSocketPathBytesMax - std::string_view("/guests.sock").size();
   if (data_dir.size() > path_bytes_max) {
     return Error(ErrorCode::kInvalid, "the path " + data_dir + " is too long for the node's socket: data.dir has " +
                                           std::to_string(path_bytes_max) + " bytes at most");

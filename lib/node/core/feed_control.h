@@ -2,6 +2,7 @@
 // Thread rule: any thread. Only FeedStream::read() waits for a disk.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -91,6 +92,10 @@ class FeedControl {
   virtual Result<std::shared_ptr<FeedStream>> open(const FeedRequest& request) = 0;
   // It is called when a database's streams may have more, and must not wait. The one before it is called no more.
   virtual void set_listener(Listener listener) = 0;
+  // For readers with a thread of their own: the count rises whenever the listener would be called for the database.
+  virtual uint64_t news_count(const std::string& database) = 0;
+  // Returns when news_count() differs from `seen`, or after `time_max`.
+  virtual void wait_for_news(const std::string& database, uint64_t seen, std::chrono::milliseconds time_max) = 0;
   // Runs `work` while the database's feed, if it has one, uses none of its files. It may wait for a disk.
   virtual Status while_closed(const std::string& database, const std::function<Status()>& work) = 0;
 

@@ -11,7 +11,6 @@
 #include "base/time_text.h"
 #include "base/unit_text.h"
 #include "node/status/situation_text.h"
-#include "node/status/status_view.h"
 
 namespace litefs {
 namespace {
@@ -344,17 +343,6 @@ std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std
          (status.application.files ? files_text(*status.application.files) : "") + peers_text(status, now_wall_ms) +
          paragraph(regions_text(situation.places)) + rejected_text(status) +
          paragraph(timeline_text(situation, kLastEventsMax, now_wall_ms));
-}
-
-std::string status_reply(NodeStatus status, std::string_view request, int64_t now_wall_ms) {
-  const std::optional<StatusView> view = parse_status_request(request);
-  if (!view) return "error: the request is not \"json\" or \"text\"\n";
-  const bool refused = status.primary && status.primary->refused;
-  const bool starts = status.role == NodeRole::kStarting || status.role == NodeRole::kCatchingUp ||
-                      !status.waits_for.empty() || refused;
-  const std::string first = starts ? kStatusStarting : "";
-  const std::string others = select_databases(*view, status);
-  return first + (view->json ? status_json(status) : status_text(status, now_wall_ms, others));
 }
 
 std::string lag_file_text(std::optional<int64_t> lag_ms) {

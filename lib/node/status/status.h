@@ -1,11 +1,6 @@
 // What a running node tells about itself, and how it is shown.
 //
-// The node fills a NodeStatus; status_json and status_text render it. `litefs status` asks over a local stream
-// socket, kStatusSocketName in the data directory: it sends one line (status_view.h), and the node answers with the
-// rendering and closes (status_reply; local_requests.h has the other requests). Rendering on the node's side
-// spares the client a JSON parser, and the two always are of one version. While the node
-// starts, until its mount stands, it serves, and a replica shows what its primary had, the line kStatusStarting comes
-// first, for the client's exit code. So it does while the primary refuses a replica.
+// The node fills a NodeStatus; status_json and status_text render it.
 //
 // The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
 //
@@ -63,7 +58,6 @@ namespace litefs {
 
 struct Situation;
 
-inline constexpr const char* kStatusStarting = "starting\n";
 inline constexpr const char* kDiskOk = "ok";
 
 struct LoadProgress {
@@ -162,9 +156,6 @@ void write_database_keys(JsonWriter& json, const DatabaseStatus& db);
 // For a terminal; `now_wall_ms` is what "connected since" is counted from. `others`: lines about databases that are not
 // in `status` (status_view.h).
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others = "");
-
-// The answer to one request line: the rendering (after kStatusStarting, if so), or one line that begins with "error: ".
-std::string status_reply(NodeStatus status, std::string_view request, int64_t now_wall_ms);
 
 // What the file .lag on the mount holds, as LiteFS has it: 11 bytes, which are a sign, nine digits and a line end, or a
 // sign and ten digits. +2147483647 where the lag is not known.

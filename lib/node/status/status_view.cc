@@ -8,6 +8,7 @@
 
 #include "base/text_table.h"
 #include "base/unit_text.h"
+#include "node/status/status.h"
 
 namespace litefs {
 namespace {
@@ -33,33 +34,7 @@ std::string summary_of(const std::vector<DatabaseStatus>& databases) {
          size_text(log_bytes) + ": " + by_state + "\n";
 }
 
-}  // namespace
-
-std::string status_request(const StatusView& view) {
-  std::string line = view.json ? "json" : "text";
-  if (view.page != 0 || !view.pattern.empty()) line += " " + std::to_string(view.page);
-  if (!view.pattern.empty()) line += " " + view.pattern;
-  return line + "\n";
-}
-
-std::optional<StatusView> parse_status_request(std::string_view line) {
-  while (!line.empty() && (line.back() == '\n' || line.back() == '\r')) line.remove_suffix(1);
-  StatusView view;
-  view.json = line.starts_with("json");
-  if (!view.json && !line.starts_with("text")) return std::nullopt;
-  line.remove_prefix(4);
-  if (line.empty()) return view;
-  if (line.front() != ' ') return std::nullopt;
-  line.remove_prefix(1);
-  const auto [end, error] = std::from_chars(line.data(), line.data() + line.size(), view.page);
-  if (error != std::errc()) return std::nullopt;
-  line.remove_prefix(static_cast<size_t>(end - line.data()));
-  if (line.empty()) return view;
-  if (line.front() != ' ') return std::nullopt;
-  view.pattern = line.substr(1);
-  return view;
-}
-
+// Leaves the databases in `status` that are to be shown. Answers what is to be said of the others: lines, or nothing.
 std::string select_databases(const StatusView& view, NodeStatus& status) {
   std::vector<DatabaseStatus>& databases = status.databases;
   if (!view.pattern.empty()) {
@@ -91,6 +66,41 @@ std::string select_databases(const StatusView& view, NodeStatus& status) {
                                       : "the first of " + std::to_string(worth) + " that need a look are shown") +
          "; 'litefs status NAME' shows one, 'litefs status \"a*\"' some, '-page 1' the first of " +
          std::to_string(pages) + " pages\n";
+}
+
+}  // namespace
+
+std::string status_request(const StatusView& view) {
+  std::string line = view.json ? "json" : "text";
+  if (view.page != 0 || !view.pattern.empty()) line += " " + std::to_string(view.page);
+  if (!view.pattern.empty()) line += " " + view.pattern;
+  return line + "\n";
+}
+
+std::optional<StatusView> parse_status_request(std::string_view line) {
+  while (!line.empty() && (line.back() == '\n' || line.back() == '\r')) line.remove_suffix(1);
+  StatusView view;
+  view.json = line.starts_with("json");
+  if (!view.json && !line.starts_with("text")) return std::nullopt;
+  line.remove_prefix(4);
+  if (line.empty()) return view;
+  if (line.front() != ' ') return std::nullopt;
+  line.remove_prefix(1);
+  const auto [end, error] = std::from_chars(line.data(), line.data() + line.size(), view.page);
+  if (error != std::errc()) return std::nullopt;
+  line.remove_prefix(static_cast<size_t>(end - line.data()));
+  if (line.empty()) return view;
+  if (line.front() != ' ') return std::nullopt;
+  view.pattern = line.substr(1);
+  return view;
+}
+
+std::string status_reply(NodeStatus status, const StatusView& view, int64_t now_wall_ms) {
+  const bool refused = status.primary && status.primary->refused;
+  const bool starts = status.role == NodeRole::kStarting || status.role == NodeRole::kCatchingUp ||
+                      !status.waits_for.empty() || refused;
+  const std::string others = select_databases(view, status);
+  return (starts ? kStatusStarting : "") + (view.json ? status_json(status) : status_text(status, now_wall_ms, others));
 }
 
 }  // namespace litefs

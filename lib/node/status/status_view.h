@@ -5,13 +5,15 @@
 // Thread rule: plain values.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "node/status/status.h"
-
 namespace litefs {
+
+struct NodeStatus;
 
 // Of one page, and what is shown whole.
 inline constexpr size_t kStatusRowsMax = 40;
@@ -26,7 +28,11 @@ std::string status_request(const StatusView& view);
 // Nothing: it is none.
 std::optional<StatusView> parse_status_request(std::string_view line);
 
-// Leaves the databases in `status` that are to be shown. Answers what is to be said of the others: lines, or nothing.
-std::string select_databases(const StatusView& view, NodeStatus& status);
+// The first line of a reply while the node starts, until applications can use it, and while the primary refuses this
+// replica. `litefs status` takes its exit code from that line.
+inline constexpr const char* kStatusStarting = "starting\n";
+
+// Renders the part of the status that the view asks for.
+std::string status_reply(NodeStatus status, const StatusView& view, int64_t now_wall_ms);
 
 }  // namespace litefs

@@ -14,17 +14,14 @@ constexpr std::chrono::milliseconds kBackupSyncGrace{30'000};
 }  // namespace
 
 Result<std::string> backup_url_of(NodeClient& node, const HttpPatience& patience) {
-  const Result<std::string> answer = node.fetch("GET", "/backup", patience);
+  const Result<std::string> answer = node.run(op::GetBackup(), patience);
   if (!answer.ok()) return answer.error().code() == ErrorCode::kNotFound ? Result<std::string>("") : answer;
   return TRY(parse_answer(answer.value()))["url"].text();
 }
 
 Result<std::string> sync_backup(NodeClient& node, const BackupSyncRequest& request) {
-  std::string target = "/backup/sync?timeout=" + std::to_string(request.time_max.count()) + "ms";
-  if (!request.name.empty()) target += "&name=" + percent_encode(request.name);
-  if (request.txid) target += "&txid=" + hex16(request.txid->value);
-  if (!request.suspects.empty()) target += "&suspects=" + percent_encode(request.suspects);
-  return node.fetch("POST", target, {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
+  return node.run(op::SyncBackup{request.name, request.txid, request.time_max, request.suspects},
+                  {.silence_max = request.time_max + kBackupSyncGrace, .check = request.check});
 }
 
 Result<std::string> primary_url_of(NodeClient& node) {
@@ -37,7 +34,7 @@ Result<std::string> primary_url_of(NodeClient& node) {
 
 Result<std::map<std::string, Position>> live_positions(NodeClient& node, const std::string& name) {
   std::map<std::string, Position> positions;
-  const Result<std::string> answer = node.fetch("GET", "/databases" + (name.empty() ? "" : "/" + percent_encode(name)));
+  const Result<std::string> answer = name.empty() ? node.run(op::GetStatus()) : node.run(op::GetDatabase{name});
   if (!answer.ok() && !name.empty() && answer.error().code() == ErrorCode::kNotFound) return positions;
   const Json listing = TRY(parse_answer(TRY(answer)));
   for (const Json& db : name.empty() ? listing["databases"].items() : std::vector<Json>{listing}) {
@@ -49,7 +46,7 @@ Result<std::map<std::string, Position>> live_positions(NodeClient& node, const s
 
 Result<std::map<std::string, std::string>> unreplicated_files(NodeClient& node, const std::string& name) {
   std::map<std::string, std::string> reasons;
-  const Json status = TRY(parse_answer(TRY(node.fetch("GET", "/status"))));
+  const Json status = TRY(parse_answer(TRY(node.run(op::GetStatus()))));
   for (const Json& db : status["databases"].items()) {
     const bool is_chosen = name.empty() || db["name"].text() == name;
     const std::string state = db["state"].text(), detail = db["detail"].text();

@@ -9,7 +9,6 @@
 #include "base/time_text.h"
 #include "db/state/paths.h"
 #include "history/mistake_reader.h"
-#include "node/admin/local_requests.h"
 #include "operations/backup/backup_session.h"
 #include "operations/client/temporary_directory.h"
 #include "operations/transfer/import.h"
@@ -97,7 +96,7 @@ Result<Position> read_latest_writes(OpenPast& past, rows::MistakeReader& later, 
                                     bool is_locked) {
   const rows::PastRange& range = past.range;
   NodeClient& node = past.context.node;
-  const Position live = TRY(parse_txid_or_position(TRY(node.receive_text(position_request(range.name)))));
+  const Position live = TRY(parse_txid_or_position(TRY(node.run(op::CapturePosition{range.name}))));
   if (later.has_reached(live)) return live;
   const Status read = [&]() -> Status {
     using Time = std::chrono::steady_clock;

@@ -15,7 +15,6 @@
 #include "base/text.h"
 #include "base/text_table.h"
 #include "env/data_layout.h"
-#include "node/admin/local_requests.h"
 #include "operations/backup/node_backup.h"
 #include "operations/backup/restore_target.h"
 #include "operations/transfer/http_transfer.h"
@@ -172,14 +171,14 @@ class ClusterRestore {
   bool is_sound(const std::string& name, const RestoreProgress& progress) {
     if (context_.node.is_remote()) return false;
     MutexLock turn(verifying_);
-    if (!context_.node.ask(import_request(name)).ok()) return false;  // a verification would wait for it
+    if (!context_.node.run(op::CheckImport{name}).ok()) return false;  // a verification would wait for it
     std::string lines;
     const auto go_on = [&] { return progress(0, 0); };
     const auto take = [&](ByteView bytes) {
       lines.append(bytes.begin(), bytes.end());
       return go_on();
     };
-    if (!context_.node.receive(verify_request(name), take, go_on).ok()) return false;
+    if (!context_.node.receive(op::VerifyLocally{name}, take, go_on).ok()) return false;
     std::istringstream in(lines);
     for (std::string line; std::getline(in, line);) {
       if (Json::parse(line)["ok"].is_true()) return true;

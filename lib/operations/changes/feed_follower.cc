@@ -1,8 +1,11 @@
 #include "operations/changes/feed_follower.h"
 
+#include <utility>
+
 #include "base/text.h"
 #include "base/text_table.h"
 #include "operations/changes/debezium.h"
+#include "web/changes_api.h"
 
 namespace litefs::following {
 namespace {
@@ -18,7 +21,8 @@ class FeedFollower {
 
   Status run() {
     for (;;) {
-      Status ended = read_stream();
+      line_.clear();
+      Status ended = node_.is_own_node() ? read_own_stream() : read_stream();
       TRY(delivered_);
       delivery_.drop_open_transaction();
       TRY(delivery_.flush());
@@ -52,16 +56,54 @@ class FeedFollower {
     if (!called.ok()) return with_remedy(stream.status(), called.error());
     if (!stream.header("Content-Type").starts_with("application/x-ndjson")) return no_feed();
     if (request_.accepted) TRY(delivered_ = request_.accepted());
-    std::string line;
-    for (ByteView part; !(part = TRY(stream.read())).empty();) {
-      std::string_view text(reinterpret_cast<const char*>(part.data()), part.size());
-      for (size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1)) {
-        TRY(take(line.append(text.substr(0, end))));
-        line.clear();
-      }
-      line += text;
+    for (ByteView part; !(part = TRY(stream.read())).empty();)
+      TRY(take_text({reinterpret_cast<const char*>(part.data()), part.size()}));
+    return end_of_stream();
+  }
+
+  Status read_own_stream() {
+    using Then = FeedStream::Piece::Then;
+    op::FollowFeed follow{{.database = request_.database,
+                           .wants_snapshot = request_.allows_snapshot,
+                           .tables = request_.tables,
+                           .follows = !request_.ends_at_present,
+                           .wants_begin = request_.is_debezium}};
+    if (!position_.empty()) follow.feed.since = TRY(parse_txid_or_position(position_));
+    const op::FollowFeed::Answer read = TRY(node_.run_directly(follow));
+    for (bool is_accepted = false;;) {
+      TRY(before_reading());
+      const Result<FeedStream::Piece> piece = read();
+      if (!piece.ok()) return own_stream_error(piece.error());
+      const auto& [then, text] = piece.value();
+      if (then == Then::kUndecided) continue;
+      if (!std::exchange(is_accepted, true) && request_.accepted) TRY(delivered_ = request_.accepted());
+      TRY(take_text(text));
+      if (then == Then::kWait) retries_.note_success();
+      if (then == Then::kEnd) return end_of_stream();
     }
-    if (request_.ends_at_present && line.empty() && !delivery_.has_open_transaction()) return {};
+  }
+
+  // The caller gets the same error as it would over HTTP.
+  Error own_stream_error(const Error& error) const {
+    const auto [status, message] = feed_refusal(error);
+    return refusal_in_stream(status, message);
+  }
+
+  Error refusal_in_stream(int status, const std::string& message) const {
+    return with_remedy(status, Error(status == 503 ? ErrorCode::kBusy : ErrorCode::kInvalid, printable(message)));
+  }
+
+  Status take_text(std::string_view text) {
+    for (size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1)) {
+      TRY(take(line_.append(text.substr(0, end))));
+      line_.clear();
+    }
+    line_ += text;
+    return {};
+  }
+
+  Status end_of_stream() const {
+    if (request_.ends_at_present && line_.empty() && !delivery_.has_open_transaction()) return {};
     return Error(ErrorCode::kUnavailable, "the node has ended the feed");
   }
 
@@ -81,9 +123,7 @@ class FeedFollower {
     if (op == "commit") return take_commit(line);
     if (op == "error") {
       const Json event = TRY(parse_answer(line));
-      const int status = static_cast<int>(event["status"].number());
-      return with_remedy(
-          status, Error(status == 503 ? ErrorCode::kBusy : ErrorCode::kInvalid, printable(event["message"].text())));
+      return refusal_in_stream(static_cast<int>(event["status"].number()), event["message"].text());
     }
     if (op == "snapshot" && !request_.allows_snapshot)
       return with_remedy(410, Error(ErrorCode::kInvalid, "the node has lost the changes after " + position_));
@@ -112,6 +152,7 @@ class FeedFollower {
   Retries retries_{patience_, kReconnectPauseMax};
   Debezium debezium_{request_.database, request_.skips_truncates};
   std::string position_ = request_.since;
+  std::string line_;  // the part of a line that has arrived so far
   bool waits_for_node_ = request_.waits_for_node;
   Status delivered_;  // a failure of the receiver or the cursor, which another connection would not mend
 };

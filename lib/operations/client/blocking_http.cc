@@ -4,7 +4,6 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -13,12 +12,13 @@
 #include "base/text_table.h"
 #include "env/clock.h"
 #include "env/file.h"
+#include "env/net/unix_address.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::milliseconds kHttpConnectMax{10'000};
-constexpr int kHttpCheckEachMs = 100;
+constexpr int kFullQueuePauseMs = 10;
 constexpr size_t kHttpReadBytes = 256u << 10;
 constexpr size_t kHttpAnswerBytesMax = 256u << 20;
 constexpr size_t kHttpSentenceBytesMax = 1000;
@@ -89,18 +89,27 @@ Status BlockingHttp::begin_tls(const Credentials::Ptr& credentials) {
   }
   TRY(send_raw(std::exchange(ciphertext_, {})));  // the last message, or the alert
   if (TRY(is_open)) return {};
-  return Error(ErrorCode::kUnavailable, "it has closed the connection: it stops, or is of a release without TLS");
+  return Error(ErrorCode::kUnavailable, "it has closed the connection, perhaps because it stops");
 }
 
 Status BlockingHttp::connect_local(const std::string& path) {
   address_ = {"localhost", 80};
   shown_ = "the node";
-  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = ""};
-  path.copy(address.sun_path, sizeof address.sun_path - 1);
+  const std::string failed = "cannot connect to " + path;
+  const UnixAddress address = TRY(UnixAddress::of(path, failed));
   socket_ = Descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (socket_.valid() && ::connect(socket_.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) == 0)
-    return {};
-  return Error(ErrorCode::kUnavailable, "cannot connect to " + path + ": " + errno_text(errno));
+  if (!socket_.valid()) return errno_error(errno, failed);
+  const auto until = std::chrono::steady_clock::now() + patience_.silence_max;
+  while (::connect(socket_.get(), address.get(), UnixAddress::size()) != 0) {
+    // A socket's file outlives a killed process.
+    if (errno == ECONNREFUSED) return Error(ErrorCode::kNotFound, failed + ": " + errno_text(ECONNREFUSED));
+    // EAGAIN: the listener's queue is full. A unix-domain socket cannot be polled for room in it.
+    if (errno != EAGAIN && errno != EINTR) return errno_error(errno, failed);
+    if (std::chrono::steady_clock::now() >= until) return Error(ErrorCode::kTimedOut, shown_ + " does not answer");
+    if (patience_.check) TRY(patience_.check());
+    poll(nullptr, 0, kFullQueuePauseMs);
+  }
+  return {};
 }
 
 Result<int> BlockingHttp::wait_for(short events, std::chrono::milliseconds time_max) {
@@ -108,7 +117,7 @@ Result<int> BlockingHttp::wait_for(short events, std::chrono::milliseconds time_
   do {
     if (patience_.check) TRY(patience_.check());
     pollfd ready{socket_.get(), events, 0};
-    if (poll(&ready, 1, kHttpCheckEachMs) > 0) return ready.revents;
+    if (poll(&ready, 1, static_cast<int>(HttpPatience::kCheckEvery.count())) > 0) return ready.revents;
   } while (std::chrono::steady_clock::now() < until);
   return Error(ErrorCode::kTimedOut, shown_ + " does not answer");
 }
@@ -172,7 +181,7 @@ Status BlockingHttp::answer() {
   TRY(next_step());
   const int status = status_ = parser_.response().status;
   if (status == 200) return {};
-  const std::string body = TRY(read_all());
+  const std::string& body = refusal_ = TRY(read_all());
   if (status == 401 && token_.empty()) {
     return Error(ErrorCode::kInvalid,
                  shown_ + " needs a token: give -token or set " + kTokenVariable + "; 'litefs token new' makes one",

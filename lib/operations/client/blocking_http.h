@@ -20,6 +20,7 @@ namespace litefs {
 struct HttpPatience {
   // For answers that come when long work is done.
   static constexpr std::chrono::hours kLong{24};
+  static constexpr std::chrono::milliseconds kCheckEvery{100};
 
   std::chrono::milliseconds silence_max{90'000};
   // Is asked several times a second during a wait, which its error ends.
@@ -35,7 +36,7 @@ class BlockingHttp {
   Status connect(const HostPort& address);
   // To a node's port, with TLS and a token if the login has them.
   Status connect(const HostPort& address, const NodeLogin& login);
-  // To a node's unix-domain socket.
+  // To a unix-domain socket, by a path of any length. kNotFound: nobody listens there. kReadOnly: no permission.
   Status connect_local(const std::string& path);
   // Sends the request's head.
   Status begin(const std::string& method, const std::string& target, uint64_t body_bytes = 0);
@@ -47,6 +48,8 @@ class BlockingHttp {
   Status answer();
   // Of the answer; 0 until its head has come.
   int status() const { return status_; }
+  // The body of an answer that answer() has returned as an error.
+  const std::string& refusal() const { return refusal_; }
   std::string header(std::string_view name) { return std::string(parser_.response().headers.get(name)); }
   BodyLength body_bytes() const { return parser_.body_bytes(); }
   // The next part of the body, valid until the next call; empty at its end.
@@ -72,6 +75,7 @@ class BlockingHttp {
   Bytes plaintext_;
   HttpParser parser_{HttpParser::Kind::kResponses};
   int status_ = 0;
+  std::string refusal_;
   Bytes buffer_;
   ByteView unparsed_;  // of buffer_ or plaintext_
 };

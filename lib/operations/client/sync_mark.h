@@ -2,34 +2,30 @@
 // the wait (docs/operate/durability.md). Thread rule: one thread.
 #pragma once
 
+#include <chrono>
+#include <optional>
 #include <string>
 
-#include "base/text.h"
-#include "json/json.h"
 #include "operations/client/node_client.h"
 
 namespace litefs {
 
 class SyncMark {
  public:
-  // Before the change. A node before 0.4.0 has no marks, and any other refusal comes again.
+  // Call this before the change. If the node refuses to give a mark, wait() meets the same refusal and reports it.
   explicit SyncMark(NodeClient& node) : node_(node) {
-    const Result<std::string> answer = node.fetch("GET", "/sync");
-    const Result<Json> now = answer.ok() ? parse_answer(answer.value()) : answer.error();
-    if (now.ok()) since_ = "&since=" + percent_encode(now.value()["mark"].text());
+    if (const Result<op::LossMark> now = node.run(op::GetLossMark()); now.ok()) since_ = now.value().mark;
   }
 
-  // `timeout` is a duration; "0ms" stands for durability.timeout.
-  Status wait(const std::string& timeout = "0ms") {
-    const Result<std::string> synced =
-        node_.fetch("POST", "/sync?timeout=" + timeout + since_, {.silence_max = HttpPatience::kLong});
-    // Earlier releases lack the route.
-    return synced.ok() || synced.error().code() == ErrorCode::kNotFound ? Status() : synced.error();
+  // A timeout of 0 stands for durability.timeout.
+  Status wait(std::chrono::milliseconds timeout = {}) {
+    TRY(node_.run(op::Sync{timeout, since_}, {.silence_max = HttpPatience::kLong}));
+    return {};
   }
 
  private:
   NodeClient& node_;
-  std::string since_;
+  std::optional<std::string> since_;
 };
 
 }  // namespace litefs

@@ -1,11 +1,10 @@
 // The functions of litefs/operations.h about the node and its cluster.
 #include <algorithm>
-#include <charconv>
-#include <sstream>
+#include <array>
 
 #include "base/text.h"
 #include "embed/c_api.h"
-#include "node/admin/local_requests.h"
+#include "node/status/node_role.h"
 #include "operations/embedded/c_call.h"
 #include "operations/verify.h"
 
@@ -14,7 +13,6 @@ namespace {
 
 // Of POST /sync.
 constexpr std::chrono::milliseconds kSyncTimeoutMax = std::chrono::hours(1);
-constexpr int kHttpConflict = 409;
 
 uint64_t id_in(const Json& hex) {
   uint64_t id = 0;
@@ -51,40 +49,30 @@ Status tell_status(LibraryContext& operation, litefs_status_function take, void*
   return {};
 }
 
-// A sample's line is NAME VALUE or NAME{LABELS} VALUE.
-Status tell_metrics(const std::string& text, litefs_metric_function each, void* context) {
-  std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);) {
-    if (line.empty() || line[0] == '#') continue;
-    const size_t space = line.rfind(' ');
-    const size_t brace = std::min(line.find('{'), space);
+Status tell_metrics(NodeClient& node, litefs_metric_function each, void* context) {
+  const op::Metrics metrics = TRY(node.run(op::GetMetrics{.wants_samples = true}));
+  for (const op::MetricSample& sample : metrics.samples) {
     auto out = sized_result<litefs_metric>();
-    std::string_view value = std::string_view(line).substr(space == std::string::npos ? line.size() : space + 1);
-    if (value.starts_with('+')) value.remove_prefix(1);  // of +Inf: from_chars takes no plus sign
-    if (std::from_chars(value.data(), value.data() + value.size(), out.value).ec != std::errc())
-      return Error(ErrorCode::kCorrupt, "a line of the metrics has no value: " + line);
-    const std::string name = line.substr(0, brace);
-    const std::string labels = brace == space ? "" : line.substr(brace + 1, space - brace - 2);
-    out.name = name.c_str();
-    out.labels = labels.c_str();
+    out.name = sample.name.c_str();
+    out.labels = sample.labels.c_str();
+    out.value = sample.value;
     if (each(context, &out) != 0) break;
   }
   return {};
 }
 
-Result<std::string> present_mark(NodeClient& node) {
-  return TRY(parse_answer(TRY(node.fetch("GET", "/sync"))))["mark"].text();
-}
+Result<std::string> present_mark(NodeClient& node) { return TRY(node.run(op::GetLossMark())).mark; }
 
 Status sync_since(LibraryContext& operation, const std::string& mark) {
-  const std::chrono::milliseconds timeout = std::min(operation.settings().timeout, kSyncTimeoutMax);
-  BlockingHttp http({HttpPatience::kLong, [&] { return operation.check_interrupted(); }});
-  Status synced = operation.node.call(
-      http, "POST", "/sync?timeout=" + std::to_string(timeout.count()) + "ms&since=" + percent_encode(mark));
-  if (synced.ok()) return synced;
-  if (http.status() == kHttpConflict) return Error(ErrorCode::kDiverged, synced.error().message());
-  const bool is_refused = synced.error().code() == ErrorCode::kBusy && operation.access().role() != NodeRole::kPrimary;
-  return is_refused ? Error(ErrorCode::kReadOnly, synced.error().message()) : synced;
+  const op::Sync request{.timeout = std::min(operation.settings().timeout, kSyncTimeoutMax), .since = mark};
+  const Result<op::Synced> synced = operation.node.run(request, {.silence_max = HttpPatience::kLong});
+  if (synced.ok()) return {};
+  // litefs_sync() documents only two codes for a node that cannot reach the durability level now.
+  constexpr std::array kRefusals{ErrorCode::kBusy, ErrorCode::kReadOnly, ErrorCode::kUnavailable,
+                                 ErrorCode::kCancelled};
+  if (!std::ranges::contains(kRefusals, synced.error().code())) return synced.error();
+  const bool is_primary = operation.access().role() == NodeRole::kPrimary;
+  return Error(is_primary ? ErrorCode::kBusy : ErrorCode::kReadOnly, synced.error().message());
 }
 
 std::string fault_of(const VerifiedDatabase& database) {
@@ -113,7 +101,7 @@ Status verify_pages(LibraryContext& operation, const std::string& name, litefs_v
 }
 
 Status tell_members(NodeClient& node, litefs_member_function each, void* context) {
-  const Json cluster = TRY(parse_answer(TRY(node.receive_text(cluster_request("list json")))));
+  const Json cluster = TRY(parse_answer(TRY(node.run(op::GetCluster()))));
   for (const Json& member : cluster["lease"]["members"].items()) {
     const std::string host_name = member["hostname"].text();
     const std::string url = member["url"].text();
@@ -128,10 +116,9 @@ Status tell_members(NodeClient& node, litefs_member_function each, void* context
   return {};
 }
 
-// As RoleRequests::change_cluster() takes them.
-Result<std::string> words_of(const litefs_members_request& request) {
-  if (request.action == LITEFS_MEMBERS_INIT) return std::string("init");
-  if (request.action == LITEFS_MEMBERS_RECOVER) return std::string("recover");
+Result<op::ChangeMembers> member_change_of(const litefs_members_request& request) {
+  if (request.action == LITEFS_MEMBERS_INIT) return op::ChangeMembers{"init"};
+  if (request.action == LITEFS_MEMBERS_RECOVER) return op::ChangeMembers{"recover"};
   if (request.action < LITEFS_MEMBERS_JOIN || request.action > LITEFS_MEMBERS_REMOVE)
     return Error(ErrorCode::kInvalid, "action is none of LITEFS_MEMBERS_…");
   const std::string member = request.member == nullptr ? "" : request.member;
@@ -139,11 +126,11 @@ Result<std::string> words_of(const litefs_members_request& request) {
   if (member.empty() || member.size() > kMemberBytesMax ||
       std::ranges::any_of(member, [](uint8_t c) { return c <= ' '; }))
     return Error(ErrorCode::kInvalid, "member is no host name, URL or id");
-  if (request.action == LITEFS_MEMBERS_REMOVE) return "remove " + member;
-  const std::string vote = request.is_non_voter != 0 ? " non-voter" : "";
-  if (request.action == LITEFS_MEMBERS_ADD) return "add " + member + vote;
+  if (request.action == LITEFS_MEMBERS_REMOVE) return op::ChangeMembers{"remove", member};
+  const bool is_non_voter = request.is_non_voter != 0;
+  if (request.action == LITEFS_MEMBERS_ADD) return op::ChangeMembers{"add", member, "", is_non_voter};
   if (request.cluster_id == 0) return Error(ErrorCode::kInvalid, "a join needs cluster_id");
-  return "join " + member + " " + hex16(request.cluster_id) + vote;
+  return op::ChangeMembers{"join", member, hex16(request.cluster_id), is_non_voter};
 }
 
 }  // namespace
@@ -164,14 +151,14 @@ int litefs_get_status(litefs_node* node, litefs_status_function take, void* cont
 
 int litefs_metrics(litefs_node* node, char** text, const litefs_control* control) {
   return run_c_operation(node, control, [&](LibraryContext& operation) -> Status {
-    return hand_out_text(TRY(operation.node.fetch("GET", "/metrics")), text);
+    return hand_out_text(TRY(operation.node.run(op::GetMetrics())).text, text);
   });
 }
 
 int litefs_list_metrics(litefs_node* node, litefs_metric_function each, void* context, const litefs_control* control) {
   return run_c_operation(node, control, [&](LibraryContext& operation) -> Status {
     TRY(check_given(each != nullptr, "each"));
-    return tell_metrics(TRY(operation.node.fetch("GET", "/metrics")), each, context);
+    return tell_metrics(operation.node, each, context);
   });
 }
 
@@ -204,7 +191,7 @@ int litefs_list_members(litefs_node* node, litefs_member_function each, void* co
 int litefs_change_members(litefs_node* node, const litefs_members_request* request, const litefs_control* control) {
   return run_c_operation(node, control, [&](LibraryContext& operation) -> Status {
     TRY(check_sized(request, "request"));
-    TRY(operation.node.receive_text(cluster_request(TRY(words_of(*request)))));
+    TRY(operation.node.run(TRY(member_change_of(*request))));
     return {};
   });
 }

@@ -9,7 +9,7 @@
 #include "embed/c_api.h"
 #include "litefs/watch.h"
 #include "node/status/situation.h"
-#include "node/status/status.h"
+#include "node/status/status_view.h"
 #include "operations/changes/feed_follower.h"
 #include "operations/embedded/c_call.h"
 #include "tls/crypto.h"

@@ -20,6 +20,10 @@ constexpr std::chrono::milliseconds kAskCallerEvery{50};
 LibraryContext::LibraryContext(NodeAccess& access, Settings settings)
     : OperationContext(client_), access_(access), settings_(std::move(settings)), client_(access.options().data_dir) {
   client_.set_check([this] { return check_interrupted(); });
+  client_.set_own_node([this]() -> WebService* {
+    const std::shared_ptr<EmbeddedNode> own = access_.own_node();
+    return own ? &own->web() : nullptr;
+  });
 }
 
 FileSystem& LibraryContext::files() { return access_.files(); }
@@ -29,6 +33,7 @@ LoginSources LibraryContext::login() const { return {.security = access_.options
 Status LibraryContext::wait_for_node() {
   for (const Time::time_point until = Time::now() + settings_.wait;;) {
     TRY(check_interrupted());
+    if (node.is_own_node()) return {};
     const Result<NodeClient::Report> answer = node.status(NodeClient::no_databases());
     if (answer.ok()) return {};
     if (answer.error().code() == ErrorCode::kReadOnly) return answer.error();  // this user may not ask
@@ -96,9 +101,9 @@ OperationContext::ShowProgress LibraryContext::begin_step(const std::string& wha
   };
 }
 
-// Also as a guest of `litefs serve`, whose answer names the plain file.
+// Also as a guest of `litefs serve`, whose applications use plain files.
 Result<std::unique_ptr<ImportDestination>> LibraryContext::reach(FileSystem& /*files*/, const std::string& name,
-                                                                 const std::string& /*answer*/) {
+                                                                 const op::DatabaseAccess& /*access*/) {
   std::unique_ptr<ImportDestination> vfs = TRY(vfs_destination(access_, name));
   if (!access_.confirms_commits(name) && !access_.is_guest()) return vfs;
   return std::unique_ptr<ImportDestination>(

@@ -1,6 +1,6 @@
 // An application with the library as the process that runs an operation.
 //
-// It asks the node through the sockets in the data directory, as a command does, whichever process runs the node. It
+// It calls the node directly if this process runs the node, and otherwise through DATA/api.sock, as a command does. It
 // writes databases through the VFS, as one more connection of the application.
 // Thread rule: the thread that has made it; wait() on any.
 #pragma once
@@ -45,7 +45,7 @@ class LibraryContext final : public OperationContext {
   ShowProgress begin_step(const std::string& what) override;
   bool shares_process() const override { return true; }
   Result<std::unique_ptr<ImportDestination>> reach(FileSystem& files, const std::string& name,
-                                                   const std::string& answer) override;
+                                                   const op::DatabaseAccess& access) override;
   Result<std::string> check_source(SourceDatabase& source) override;
 
  private:

@@ -7,7 +7,6 @@
 
 #include "env/data_layout.h"
 #include "import/vfs_destination.h"
-#include "node/admin/local_requests.h"
 #include "operations/client/sync_mark.h"
 #include "operations/program/import_lock.h"
 #include "operations/program/vfs_client.h"
@@ -68,10 +67,10 @@ class PlainDestination final : public ImportDestination {
 
   // The node may have to read all of a new database first. This process's commit has waited for no replica.
   Result<std::string> position() override {
-    std::string position = TRY(node_.receive_text(position_request(name_)));
+    std::string position = TRY(node_.run(op::CapturePosition{name_}));
     // Ten seconds, and one more for each megabyte that may have to reach a bucket.
     const uint64_t bytes = size_of(path()) + size_of(path() + "-wal");
-    const Status synced = mark_.wait(std::to_string(std::min<uint64_t>(10 + bytes / 1'000'000, 600)) + "s");
+    const Status synced = mark_.wait(std::chrono::seconds(std::min<uint64_t>(10 + bytes / 1'000'000, 600)));
     if (synced.ok()) return position;
     return synced.error().with_context("the import is committed, but not confirmed");
   }
@@ -88,14 +87,8 @@ class PlainDestination final : public ImportDestination {
   const std::string name_;
 };
 
-// `answer`: the node's to the request for an import of `name`.
 Result<std::unique_ptr<ImportDestination>> mount_destination(FileSystem& files, const std::string& name,
-                                                             const std::string& answer) {
-  const std::string before = kLocalOk, after = "/" + name + "\n";
-  if (!answer.starts_with(before) || !answer.ends_with(after)) {
-    return Error(ErrorCode::kUnsupported, "the node answers in a way that is not understood");
-  }
-  const std::string mount = answer.substr(before.size(), answer.size() - before.size() - after.size());
+                                                             const std::string& mount) {
   // The directory below the mount point is there in every container, and SQLite would make a
   // database in it.
   if (!TRY(files.exists(mount + "/" + kMountSign))) {
@@ -123,13 +116,14 @@ class ClientDestination final : public ImportDestination {
 }  // namespace
 
 Result<std::unique_ptr<ImportDestination>> command_destination(FileSystem& files, NodeClient& node,
-                                                               const std::string& name, const std::string& answer) {
-  if (answer == kLocalOk) {
+                                                               const std::string& name,
+                                                               const op::DatabaseAccess& access) {
+  if (access.way == op::DatabaseAccess::Way::kVfs) {
     std::unique_ptr<VfsClient> client = TRY(VfsClient::connect(node.data_dir()));
     auto vfs = std::make_unique<ConfirmedDestination>(TRY(vfs_destination(client->access(), name)), node, kConfirmMax);
     return std::unique_ptr<ImportDestination>(std::make_unique<ClientDestination>(std::move(client), std::move(vfs)));
   }
-  if (!answer.starts_with(std::string(kLocalOk) + kPlainPath)) return mount_destination(files, name, answer);
+  if (access.way == op::DatabaseAccess::Way::kMount) return mount_destination(files, name, access.mount);
   const std::string root = databases_dir(node.data_dir());
   TRY(check_import_name(files, root, name, "in " + root));
   return std::unique_ptr<ImportDestination>(std::make_unique<PlainDestination>(files, node, name));

@@ -10,8 +10,9 @@
 
 namespace litefs {
 
-// `answer` is the node's to import_request(). Only one destination may exist at a time.
+// `access` is the node's answer to op::CheckImport. Only one destination may exist at a time.
 Result<std::unique_ptr<ImportDestination>> command_destination(FileSystem& files, NodeClient& node,
-                                                               const std::string& name, const std::string& answer);
+                                                               const std::string& name,
+                                                               const op::DatabaseAccess& access);
 
 }  // namespace litefs

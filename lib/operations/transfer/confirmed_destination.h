@@ -22,7 +22,7 @@ class ConfirmedDestination final : public ImportDestination {
 
   Result<std::string> position() override {
     std::string position = TRY(vfs_->position());
-    const Status synced = mark_.wait(std::to_string(wait_.count()) + "ms");
+    const Status synced = mark_.wait(wait_);
     if (synced.ok()) return position;
     return synced.error().with_context("it is committed, but not confirmed");
   }

@@ -3,23 +3,21 @@
 #include "base/error_cause.h"
 #include "db/state/paths.h"
 #include "env/process.h"
-#include "node/admin/local_requests.h"
 #include "operations/client/sync_mark.h"
 
 namespace litefs {
 
 Status check_keepable(const std::string& name, OperationContext& context) {
   TRY(check_database_name(name));
-  const Result<std::string> kept = context.node.ask(keeps_request(name));
+  const Result<std::string> kept = context.node.run(op::CheckKeepable{name});
   return !kept.ok() && kept.error().cause() == ErrorCause::kNotKept ? Status(kept.error()) : Status();
 }
 
 Result<std::string> delete_database(FileSystem& files, const std::string& name, OperationContext& context) {
-  // Before it is a part of a line that is sent.
   TRY(check_database_name(name));
   // What is left to do for us: the path on the mount, or nothing.
   const std::string path =
-      TRY(context.node.receive_text(delete_request(name), [&] { return context.check_interrupted(); }));
+      TRY(context.node.run(op::Delete{name}, {.check = [&] { return context.check_interrupted(); }}));
   const std::string done = "deleted " + name;
   if (path.empty()) return done;
   if (!TRY(files.exists(path))) {

@@ -10,7 +10,6 @@
 #include "base/error_cause.h"
 #include "db/state/paths.h"
 #include "node/admin/export_stream.h"
-#include "node/admin/local_requests.h"
 #include "operations/client/temporary_directory.h"
 #include "operations/transfer/http_transfer.h"
 
@@ -40,7 +39,6 @@ class Export {
       : files_(files), request_(request), context_(context), to_output_(request.file == "-") {}
 
   Result<std::string> run() {
-    // Before it is a part of a line that is sent.
     TRY(check_database_name(request_.name));
     if (to_output_) {
       copy_path_ = TRY(directory_.make("export")) + "/copy";
@@ -126,7 +124,7 @@ class Export {
       TRY(receiver.take(bytes));
       return show();
     };
-    TRY(context_.node.receive(export_request(request_.name), take, show));
+    TRY(context_.node.receive(op::Export{request_.name}, take, show));
     TRY(receiver.finish());
     size_bytes_ = static_cast<uint64_t>(receiver.size_pages()) * receiver.page_size();
     position_ = position_text(receiver.position());

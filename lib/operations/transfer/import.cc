@@ -9,7 +9,6 @@
 #include "db/state/paths.h"
 #include "env/beneath.h"
 #include "env/data_layout.h"
-#include "node/admin/local_requests.h"
 #include "operations/client/temporary_directory.h"
 #include "operations/transfer/delete.h"
 #include "operations/transfer/import_source.h"
@@ -19,7 +18,7 @@ namespace {
 
 Result<std::unique_ptr<ImportDestination>> reach_destination(FileSystem& files, const std::string& name,
                                                              OperationContext& context) {
-  return context.reach(files, name, TRY(context.node.ask(import_request(name))));
+  return context.reach(files, name, TRY(context.node.run(op::CheckImport{name})));
 }
 
 // If the file cannot be read, the ordinary check says why.
@@ -33,7 +32,7 @@ Status check_position(FileSystem& files, const ImportRequest& request, NodeClien
   if (request.after.empty()) return {};
   const std::string path = database_path(node.data_dir(), request.name);
   const bool is_there = TRY(files.exists(path)) && TRY(files.info(path)).size_bytes != 0;
-  const std::string position = is_there ? TRY(node.receive_text(position_request(request.name))) : kNoDatabase;
+  const std::string position = is_there ? TRY(node.run(op::CapturePosition{request.name})) : kNoDatabase;
   if (position == request.after) return {};
   return Error(ErrorCode::kDiverged,
                "'" + request.name + "' is at " + position + ", not at " + printable(request.after));
@@ -46,7 +45,7 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
   ImportOptions options{.name = request.name, .wait = request.wait};
   options.pause = [&](std::chrono::milliseconds time) { return context.wait(time); };
   options.ask_node = [&]() -> Status {
-    TRY(context.node.ask(import_request(request.name)));
+    TRY(context.node.run(op::CheckImport{request.name}));
     return {};
   };
   options.stay = request.stay;
@@ -74,10 +73,9 @@ Result<std::string> import_file(ImportSource& file, const ImportRequest& request
 }  // namespace
 
 Result<std::string> import_database(FileSystem& files, const ImportRequest& request, OperationContext& context) {
-  // Before it is a part of a line that is sent.
   TRY(check_database_name(request.name));
-  Result<std::string> allowed = context.node.ask(import_request(request.name));
-  if (!allowed.ok() && (!import_replaces(allowed.error()) || !request.after.empty())) return allowed;
+  const Result<op::DatabaseAccess> allowed = context.node.run(op::CheckImport{request.name});
+  if (!allowed.ok() && (!import_replaces(allowed.error()) || !request.after.empty())) return allowed.error();
   TRY(check_position(files, request, context.node));  // and again under the write lock
   const bool is_proved = is_proved_state(files, request);
   TRY(context.check_interrupted());
@@ -88,7 +86,7 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
   TemporaryDirectory private_staging;
   std::unique_ptr<ImportSource> file;
   OperationContext::Scope node_user;
-  const FileInfo socket = TRY(files.info(sockets_dir(context.node.data_dir()) + "/" + kStatusSocketName));
+  const FileInfo socket = TRY(files.info(sockets_dir(context.node.data_dir()) + "/" + kApiSocketName));
   if (geteuid() == 0 && socket.uid != 0) {
     const std::string staging = TRY(private_staging.make("import"));
     file = TRY(open_source(staging));
@@ -113,7 +111,7 @@ Result<std::string> import_database(FileSystem& files, const ImportRequest& requ
 
 Status write_as_application(FileSystem& files, const std::string& name, OperationContext& context,
                             const std::function<Status(ImportDestination&)>& write) {
-  const FileInfo socket = TRY(files.info(sockets_dir(context.node.data_dir()) + "/" + kStatusSocketName));
+  const FileInfo socket = TRY(files.info(sockets_dir(context.node.data_dir()) + "/" + kApiSocketName));
   const OperationContext::Scope node_user = TRY(context.act_as_owner(socket));
   const std::unique_ptr<ImportDestination> destination = TRY(reach_destination(files, name, context));
   return write(*destination);

@@ -6,14 +6,13 @@
 
 #include "base/file_choice.h"
 #include "env/data_layout.h"
-#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {
 
 // The import writes as the node's user.
 Status make_folders_as_node(FileSystem& place, const std::string& path, OperationContext& context) {
-  const FileInfo socket = TRY(place.info(sockets_dir(context.node.data_dir()) + "/" + kStatusSocketName));
+  const FileInfo socket = TRY(place.info(sockets_dir(context.node.data_dir()) + "/" + kApiSocketName));
   const OperationContext::Scope node_user = TRY(context.act_as_owner(socket));
   return place.make_directories(path);
 }

@@ -46,8 +46,8 @@ OperationContext::ShowProgress CommandContext::begin_step(const std::string& wha
 }
 
 Result<std::unique_ptr<ImportDestination>> CommandContext::reach(FileSystem& files, const std::string& name,
-                                                                 const std::string& answer) {
-  return command_destination(files, node, name, answer);
+                                                                 const op::DatabaseAccess& access) {
+  return command_destination(files, node, name, access);
 }
 
 // The program's SQLite has a progress handler, by which the check is counted. It serves no application, so its whole

@@ -21,7 +21,7 @@ class CommandContext final : public OperationContext {
   ShowProgress begin_step(const std::string& what) override;
   bool shares_process() const override { return false; }
   Result<std::unique_ptr<ImportDestination>> reach(FileSystem& files, const std::string& name,
-                                                   const std::string& answer) override;
+                                                   const op::DatabaseAccess& access) override;
   Result<std::string> check_source(SourceDatabase& source) override;
   Result<Scope> act_as_owner(const FileInfo& file) override;
   Scope limit_new_files(uint32_t mode) override;

@@ -19,6 +19,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "base/text.h"
 #include "support/cpp/janitor.h"
 #include "support/cpp/sql.h"
 
@@ -66,8 +67,9 @@ uint16_t free_port() {
   }
 }
 
-// What the server at `path` answers to one request, up to its end.
-std::string ask_socket(const std::string& path, const std::string& request) {
+// The body of a node's answer to GET `target` on its local socket. Throws unless the status is 200.
+std::string ask_socket(const std::string& data_dir, const std::string& target) {
+  const std::string path = data_dir + "/api.sock", request = "GET " + target + " HTTP/1.0\r\n\r\n";
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) throw std::runtime_error(path + " is too long for a socket");
@@ -83,7 +85,8 @@ std::string ask_socket(const std::string& path, const std::string& request) {
   const int error = errno;
   if (fd >= 0) close(fd);
   if (got != 0) throw std::runtime_error(path + ": " + std::strerror(error));
-  return answer;
+  if (!answer.starts_with("HTTP/1.1 200 ")) throw std::runtime_error(path + ", " + target + ": " + answer);
+  return answer.substr(answer.find("\r\n\r\n") + 4);
 }
 
 // SQLite reads the status's JSON for us.
@@ -343,13 +346,7 @@ void Cluster::kill9(size_t index) {
 
 // What `litefs status --json` asks for and gets, without starting a process each time (node/status/status.h).
 NodeStatus Cluster::status(size_t index) {
-  std::string answer = ask_socket(node(index).data() + "/status.sock", "json\n");
-  if (answer.empty() || answer.rfind("error: ", 0) == 0) {
-    throw std::runtime_error("node " + std::to_string(index) + " tells no status: " + answer);
-  }
-  const std::string starting = "starting\n";
-  if (answer.rfind(starting, 0) == 0) answer.erase(0, starting.size());
-  return parse_status(answer);
+  return parse_status(ask_socket(node(index).data(), "/status"));
 }
 
 void Cluster::wait_for_equal(Millis timeout) {
@@ -415,10 +412,8 @@ std::string Cluster::position(size_t index, const std::string& database) {
     return hex_of(txid) + "/" + hex_of(checksum);
   }
   if (node(index).way_ == Way::kMount) return trimmed(run_app({"cat", node(index).path(database) + "-pos"}));
-  // Plain files have no NAME-pos. This request drains, too (node/admin/local_requests.h).
-  const std::string answer = ask_socket(node(index).data() + "/status.sock", "position 1 " + database + "\n");
-  if (!answer.starts_with("ok\n")) throw std::runtime_error("no position of " + database + ": " + answer);
-  return trimmed(answer.substr(3));
+  // Plain files have no NAME-pos. This request drains, too (web/operations.h).
+  return ask_socket(node(index).data(), "/local/position?name=" + percent_encode(database));
 }
 
 bool Cluster::log_contains(size_t index, const std::string& text) const {

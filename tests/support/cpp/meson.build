@@ -16,7 +16,8 @@ linked_env = ['LITEFS_LINKED_APP=' + linked_app.full_path()]
 
 cluster_lib = static_library('test-cluster',
   files('applications.cc', 'cluster.cc', 'janitor.cc', 'pages.cc', 'process.cc'),
-  dependencies: [sql_helper_dep, xxhash_dep, precompiled['base']], override_options: test_options, cpp_args: test_args)
+  dependencies: [sql_helper_dep, xxhash_dep, precompiled['base']], include_directories: lib_inc,
+  override_options: test_options, cpp_args: test_args)
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [sql_helper_dep, xxhash_dep])
 
 log_counters_lib = static_library('test-log-counters', files('log_counters.cc'),

@@ -7,15 +7,14 @@
 #include "base/text.h"
 #include "config/primary_alone.h"
 #include "json/json.h"
-#include "node/admin/local_requests.h"
 
 namespace litefs {
 namespace {
 
 constexpr std::chrono::seconds kHintAfter{30};
 
-// The line for the node.
-Result<std::string> cluster_request_of(CliCall& call) {
+// For `list` only the action is set.
+Result<op::ChangeMembers> cluster_request_of(CliCall& call) {
   const std::vector<std::string>& words = call.words();
   const std::map<std::string, size_t> arguments = {{"list", 0}, {"init", 0},   {"join", 2},
                                                    {"add", 1},  {"remove", 1}, {"recover", 0}};
@@ -31,26 +30,15 @@ Result<std::string> cluster_request_of(CliCall& call) {
   if ((call.has("non-voter") && !adds) || (call.has("force") && verb != "recover")) {
     return wrong("has no such flag");
   }
-  std::string line;
-  for (const std::string& word : words) line += word + " ";
-  return cluster_request(line + (call.has("json") && verb == "list" ? "json"
-                                 : call.has("non-voter")            ? "non-voter"
-                                                                    : ""));
+  return op::ChangeMembers{verb, words.size() > 1 ? words[1] : "", words.size() > 2 ? words[2] : "",
+                           call.has("non-voter")};
 }
 
-// The words have been checked.
-Result<std::string> cluster_over_http(CliCall& call, NodeClient& node) {
-  const std::vector<std::string>& words = call.words();
-  if (words[0] == "list")
-    return without_blanks(TRY(node.fetch("GET", call.has("json") ? "/cluster" : "/cluster?view=text")));
+Result<std::string> change_members_by_url(CliCall& call, NodeClient& node, const op::ChangeMembers& request) {
   TRY(node.check_named());
-  if (words[0] == "recover")
+  if (request.action == "recover")
     return call.wrong_value("recover is not taken over HTTP: give -config or -data, on the node's machine");
-  std::string target = "/cluster/change?action=" + words[0];
-  if (words.size() > 1) target += "&node=" + percent_encode(words[1]);
-  if (words.size() > 2) target += "&cluster-id=" + percent_encode(words[2]);
-  if (call.has("non-voter")) target += "&non-voter=true";
-  return without_blanks(TRY(node.fetch("POST", target)));
+  return node.fetch("POST", op::target_of(request, "/cluster/change"));
 }
 
 }  // namespace
@@ -63,7 +51,7 @@ Result<int> promote_command(CliCall& call) {
     TRY(node.fetch("POST", "/promote"));
     call.show_done(call.out(), "that node is the primary");
   } else {
-    call.show_done(call.out(), TRY(node.receive_text(promote_request(call.has("force")))));
+    call.show_done(call.out(), TRY(node.run(op::Promote{call.has("force")})));
   }
   return 0;
 }
@@ -85,7 +73,6 @@ Result<int> handoff_command(CliCall& call) {
     TRY(node.fetch("POST", "/handoff?nodeID=" + percent_encode(successor), {.silence_max = HttpPatience::kLong}));
     call.show_done(call.out(), successor + " is the primary");
   } else {
-    node.set_silence_max(HttpPatience::kLong);
     auto hint_at = std::chrono::steady_clock::now() + kHintAfter;
     const auto hint = [&] {
       if (call.has("json") || std::chrono::steady_clock::now() < hint_at) return Status();
@@ -95,7 +82,7 @@ Result<int> handoff_command(CliCall& call) {
           << std::endl;
       return Status();
     };
-    call.show_done(call.out(), TRY(node.receive_text(handoff_request(successor), hint)));
+    call.show_done(call.out(), TRY(node.run(op::HandOff{successor}, {HttpPatience::kLong, hint})));
   }
   return 0;
 }
@@ -104,22 +91,22 @@ Result<int> app_command(CliCall& call) {
   const std::string action = call.words().size() == 1 ? call.words()[0] : "";
   if (!is_app_action(action)) return call.wrong("app takes stop, start or restart");
   NodeClient node = TRY(call.node());
-  node.set_silence_max(HttpPatience::kLong);
   const std::string answer =
       TRY(node.is_remote() ? node.fetch("POST", "/app?action=" + action, {.silence_max = HttpPatience::kLong})
-                           : node.receive_text(app_request(action)));
+                           : node.run(op::ControlApplication{action}, {.silence_max = HttpPatience::kLong}));
   call.show_done(call.out(), without_blanks(answer));
   return 0;
 }
 
 Result<int> cluster_command(CliCall& call) {
-  const std::string request = TRY(cluster_request_of(call));
+  const op::ChangeMembers request = TRY(cluster_request_of(call));
   NodeClient node = TRY(call.node());
-  const std::string answer = TRY(node.is_remote() ? cluster_over_http(call, node) : node.receive_text(request));
-  if (call.words()[0] == "list") {
-    call.show(answer + "\n");
+  if (request.action == "list") {
+    const op::GetCluster list = call.has("json") ? op::GetCluster() : op::GetCluster{"text"};
+    call.show(without_blanks(TRY(node.run(list))) + "\n");
   } else {
-    call.show_done(call.out(), answer);
+    const std::string done = TRY(node.is_remote() ? change_members_by_url(call, node, request) : node.run(request));
+    call.show_done(call.out(), without_blanks(done));
   }
   return 0;
 }

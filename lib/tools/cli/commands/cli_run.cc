@@ -134,7 +134,7 @@ Result<PreloadNeed> find_preload_need(CliCall& call, const std::string& data_dir
 Status await_shared_locks(CliCall& call, const std::string& data_dir) {
   const auto has = [&](const std::string& name) { return access((data_dir + "/" + name).c_str(), F_OK) == 0; };
   const auto sees_node = [&] {
-    return access((sockets_dir(data_dir) + "/" + kStatusSocketName).c_str(), F_OK) == 0 ||
+    return access((sockets_dir(data_dir) + "/" + kApiSocketName).c_str(), F_OK) == 0 ||
            preload_need(data_dir) != PreloadNeed::kNone;
   };
   if (sees_node() || (!has("db/.role") && !has(".role"))) return {};

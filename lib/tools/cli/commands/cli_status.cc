@@ -7,6 +7,7 @@
 #include "base/time_text.h"
 #include "db/kept/lost_state.h"
 #include "node/incidents/timeline_file.h"
+#include "node/status/situation.h"
 #include "node/status/situation_text.h"
 #include "node/status/status_view.h"
 

@@ -10,6 +10,7 @@
 #include "litefs/litefs.h"
 #include "node/status/loss.h"
 #include "node/status/situation_text.h"
+#include "node/status/status.h"
 #include "preload/protocol.h"
 #include "tools/cli/commands/doctor.h"
 #include "tools/daemon/static_programs.h"

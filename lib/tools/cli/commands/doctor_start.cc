@@ -42,7 +42,7 @@ void examine_user(Examination& exam) {
 
 // The kernel names the process that listens, by its number in this process's namespace. The node need not answer.
 std::optional<pid_t> find_node_process(const std::string& data_dir) {
-  const std::string path = sockets_dir(data_dir) + "/" + kStatusSocketName;
+  const std::string path = sockets_dir(data_dir) + "/" + kApiSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) return std::nullopt;
