@@ -56,7 +56,7 @@ void remove_arguments_and_output(NodeSummary& node) {
   if (node.standby) node.standby->installation.reset();
 }
 
-// Events come from earlier releases too, whose texts have the command in no field of its own.
+// An event has the command within its sentence, and in no field of its own.
 void remove_arguments_and_output(TimelineEvent& event) {
   event.output.clear();
   if (event.kind == event_kind::kApplication || event.kind == event_kind::kStandby)

@@ -54,7 +54,7 @@ struct NodeSummary {
   bool is_primary = false;
   std::vector<ApplicationStatus> applications{};
   std::optional<ProxyStatus> proxy{};
-  std::optional<StandbyStatus> standby{};  // nothing: it has no such application, or is of an earlier release
+  std::optional<StandbyStatus> standby{};  // nothing: it has no such application
 };
 
 struct Situation {

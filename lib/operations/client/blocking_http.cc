@@ -71,8 +71,7 @@ Status BlockingHttp::connect(const HostPort& address, const NodeLogin& login) {
   tls_.reset();
   unparsed_ = {};
   const ErrorCode code = begun.error().code();
-  if (login.may_be_plain && (code == ErrorCode::kUnsupported || code == ErrorCode::kUnavailable))
-    return connect(address);
+  if (login.may_be_plain && code == ErrorCode::kUnsupported) return connect(address);
   if (code != ErrorCode::kUnsupported) return begun.error().with_context("no TLS with " + printable(address.text()));
   return Error(code,
                printable(address.text()) + " has no TLS, so it needs neither a token nor a secret, and is sent none");

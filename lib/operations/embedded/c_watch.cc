@@ -25,11 +25,8 @@ constexpr std::chrono::milliseconds kPrimarySilenceMax{5000};
 
 // ---- catching up ----
 
-// A node keeps the role for a moment after its lease has run out. Release 0.4.0 tells only of the role.
-bool leads(const Json& status) {
-  const Json takes_writes = status["lease"]["takes_writes"];
-  return takes_writes.is_null() ? status["role"].text() == "primary" : takes_writes.is_true();
-}
+// A node keeps the role for a moment after its lease has run out.
+bool leads(const Json& status) { return status["lease"]["takes_writes"].is_true(); }
 
 // A node that leads after the call has begun has every commit that was confirmed before.
 Result<Position> position_on_primary(LibraryContext& operation, const std::string& name) {
@@ -50,7 +47,7 @@ Result<Position> position_on_primary(LibraryContext& operation, const std::strin
     return parse_answer(text);
   };
   const std::string view = percent_encode(status_request(NodeClient::no_databases()));
-  // A read replica may ask only for /position, which only a node that leads answers. Release 0.4.0 lacks that route.
+  // A read replica may ask only for /position, which only a node that leads answers.
   const Json other = TRY(get(login.is_restricted ? "/position?name=" + percent_encode(name) : "/status?view=" + view));
   if (!login.is_restricted && !leads(other)) return Error(ErrorCode::kUnavailable, url + " is not the primary");
   // Positions of two clusters do not compare. A new node has no cluster yet.

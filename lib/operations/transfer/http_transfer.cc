@@ -60,7 +60,6 @@ Result<Checksum> checksum_of_copy(File& file, uint64_t size_bytes, OperationCont
 
 Result<bool> send_import(File& file, uint64_t size_bytes, const ImportRequest& request, BlockingHttp& call,
                          const std::function<void(uint64_t)>& progress) {
-  // No parameters of /import: an earlier release would ignore them.
   const std::string route = !request.after.empty()  ? "/kept/continue?after=" + percent_encode(request.after) + "&"
                             : request.stay == ReplacedState::Stay::kUntilRemoved ? "/kept/import?"
                                                     : "/import?";

@@ -186,7 +186,7 @@ Result<ErasureAnswer> ask_to_erase(Node& node, const std::string& url, const Era
   loop->run();
   if (!received.empty()) return parse_erasure_answer(received);
   TRY(ended);
-  return Error(ErrorCode::kUnavailable, "it gives no answer: its release is older than 0.5.0, or it starts or stops");
+  return Error(ErrorCode::kUnavailable, "it gives no answer: it starts or stops");
 }
 
 Bytes answer_erasure(Node& node, const std::string& line, std::function<bool()> is_cancelled) {

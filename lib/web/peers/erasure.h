@@ -6,7 +6,7 @@
 //             str what trace_in_files() says, v count, count × (u64 id or 0, str host name, str url) of the nodes that
 //             it knows. Then it closes
 //
-// The notation is that of repl/wire.h. Releases up to 0.4.0 close without an answer.
+// The notation is that of repl/wire.h.
 // Thread rule: any thread that may wait, but no loop's.
 #pragma once
 

@@ -3,7 +3,7 @@
 //   dialler   kTokensPreface, then its ledger: a size (32 bits, little-endian) and the text
 //   acceptor  when it has stored what was new: its own ledger in the same way
 //
-// The acceptor closes when its ledger next grows, or sooner: release 0.4.0 does so at once. Nothing more is sent.
+// The acceptor closes when its ledger next grows, or sooner. Nothing more is sent.
 //
 // Both sides take part only over TLS. While a cluster still accepts plain connections, a stranger could otherwise leave
 // a token that holds afterwards. The ledger of a dialler with a read replica's credential is ignored.

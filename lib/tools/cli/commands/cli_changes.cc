@@ -77,7 +77,7 @@ Status wait_until_cursor_rests(following::CursorFile& cursor, following::FeedReq
   return {};
 }
 
-// Rows go on whether or not the node takes the report, as one of 0.4.0 does not.
+// Rows go on whether or not the node takes the report.
 Result<following::ReportWebhook> webhook_reporter(CliCall& call) {
   return following::ReportWebhook(
       [node = TRY(call.node()), name = percent_encode(call.words()[0])](bool is_failing) mutable {

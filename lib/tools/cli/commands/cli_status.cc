@@ -59,7 +59,6 @@ Result<int> status_command(CliCall& call) {
   const NodeClient::Report& report = answer.value();
   if (shows_timeline) {
     const Situation situation = read_situation(TRY(parse_answer(report.text)));
-    if (situation.nodes.empty()) return Error(ErrorCode::kUnsupported, "the node's release keeps no timeline");
     call.show(timeline_text(situation, events_max, now_ms));
     return 0;
   }

@@ -41,10 +41,7 @@ Result<std::string> post_sync(NodeClient& node, milliseconds timeout, const std:
 
 // The parameter of POST /sync that stands for the job which has called this command.
 Result<std::string> describe_calling_job(NodeClient& node) {
-  const Result<std::string> answer = node.fetch("GET", "/sync");
-  // A node before 0.4.0 has no marks. Any other refusal comes again.
-  if (!answer.ok() && answer.error().code() == ErrorCode::kInvalid) return std::string();
-  const Json now = TRY(parse_answer(TRY(answer)));
+  const Json now = TRY(parse_answer(TRY(node.fetch("GET", "/sync"))));
   const Json age = now["last_loss_ms_ago"];
   const auto job = age.is_null() ? std::nullopt : find_job_older_than(static_cast<int64_t>(age.number()));
   return job ? "&caller=" + percent_encode(*job) : "&since=" + percent_encode(now["mark"].text());

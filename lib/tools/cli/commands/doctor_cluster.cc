@@ -160,9 +160,7 @@ PeerAccess greet_secure_peer(Examination& exam, const std::string& url, const Lo
   Status asked = http.connect(address.value(), login);
   if (!asked.ok()) {
     const bool is_plain = asked.error().code() == ErrorCode::kUnsupported;
-    // A release without TLS closes the connection.
-    if (sources.security.accepts_plain && (is_plain || asked.error().code() == ErrorCode::kUnavailable))
-      return PeerAccess::kPlain;
+    if (sources.security.accepts_plain && is_plain) return PeerAccess::kPlain;
     if (login.is_restricted && !is_plain && !NodeClient::may_pass(asked.error())) {
       exam.ok("peers", url + " answers; a read replica's credential cannot check it, but a -token can");
       return PeerAccess::kNone;

@@ -78,7 +78,6 @@ void note_protection(Examination& exam, const std::string& tls, bool accepts_pla
 
 void examine_running_security(Examination& exam) {
   const Json security = (*exam.status)["security"];
-  if (!security.is_object()) return;  // a release without TLS
   note_protection(exam, security["tls"].text(), security["accepts_plain"].is_true(), security["risk"].text());
   // Not a problem: any stranger can fail a handshake.
   if (const std::string error = security["error"].text(); !error.empty() && !is_found_already(exam, error)) {
