@@ -1,7 +1,7 @@
 #include "web/backup_api.h"
 
-#include "base/json_writer.h"
 #include "db/state/paths.h"
+#include "json/fields.h"
 #include "node/node.h"
 #include "node/status/backup_status.h"
 #include "node/status/node_role.h"
@@ -16,14 +16,9 @@ std::string backup_json(BackupControl& backup, const std::string& name, const St
     status.state = BackupStatus::State::kFailing;
     status.error = audited.error().message();
   }
-  JsonWriter json;
-  write_backup_keys(json.begin_object(), status);
-  if (!name.empty()) {
-    const std::optional<Position> stored = backup.stored_position(name);
-    json.key("stored_position");
-    stored ? json.value(position_text(*stored)) : json.null();
-  }
-  return json.end_object().take();
+  BackupReport report{status};
+  if (!name.empty()) report.stored_position.emplace(backup.stored_position(name));
+  return fields::to_json(report);
 }
 
 }  // namespace

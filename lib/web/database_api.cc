@@ -3,6 +3,7 @@
 #include "db/apply/replica_files.h"
 #include "db/state/history.h"
 #include "db/store.h"
+#include "json/fields.h"
 #include "node/core/front_end.h"
 #include "node/core/node_file.h"
 #include "node/node.h"
@@ -12,12 +13,8 @@ namespace litefs {
 namespace {
 
 void write_reported_database(JsonWriter& json, const DatabaseStatus& database, const NodeReport& report) {
-  write_database_keys(json.begin_object(), database);
-  json.key("lost").begin_array();
-  if (const auto lost = report.lost.find(database.name); lost != report.lost.end()) {
-    for (const LostState& state : lost->second) write_lost_state(json, state);
-  }
-  json.end_array().end_object();
+  const auto lost = report.lost.find(database.name);
+  fields::write(json, DatabaseReport{database, lost == report.lost.end() ? std::vector<LostState>() : lost->second});
 }
 
 // The answer to a wait for `wanted`, which is not behind `now`. May read the change log.

@@ -64,7 +64,7 @@ Status check_cluster_view(const op::GetCluster& request) {
 std::string render_cluster(const op::GetCluster& request, const NodeStatus& status) {
   if (request.view) return "cluster " + hex16(status.cluster_id) + "\n" + lease_text(status.lease);
   JsonWriter json;
-  write_lease(json.begin_object().key("cluster_id").value(hex16(status.cluster_id)).key("lease"), status.lease);
+  fields::write(json.begin_object().key("cluster_id").value(hex16(status.cluster_id)).key("lease"), status.lease);
   return json.end_object().take();
 }
 

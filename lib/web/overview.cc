@@ -2,6 +2,7 @@
 
 #include <cstring>
 
+#include "json/fields.h"
 #include "node/core/node_file.h"
 #include "node/node.h"
 #include "node/status_reporter.h"
@@ -38,10 +39,7 @@ void write_listed(JsonWriter& json, const NodeStatus& status, const OverviewQuer
   };
   std::partial_sort(matched.begin(), matched.begin() + static_cast<ptrdiff_t>(end), matched.end(), is_before);
   json.key("matched").value(matched.size()).key("offset").value(first).key("databases").begin_array();
-  for (size_t i = first; i < end; ++i) {
-    write_database_keys(json.begin_object(), *matched[i]);
-    json.end_object();
-  }
+  for (size_t i = first; i < end; ++i) fields::write(json, *matched[i]);
   json.end_array();
 }
 
@@ -55,7 +53,7 @@ void write_newest_lost(JsonWriter& json, const NodeReport& report) {
   }
   json.begin_array();
   for (const auto& [kept_ms, state] : newest) {
-    write_lost_state(json.begin_object().key("database").value(state->database).key("state"), *state);
+    fields::write(json.begin_object().key("database").value(state->database).key("state"), *state);
     json.end_object();
   }
   json.end_array();
@@ -115,8 +113,8 @@ std::string overview_json(Node& node, const NodeReport& report, const WalSizes& 
   const NodeStatus& status = report.status;
   const NodeMetrics& metrics = node.environment().metrics;
   JsonWriter json(JsonWriter::Layout::kOneLine);
-  write_node_keys(json.begin_object(), status);
-  write_lease(json.key("lease"), status.lease);
+  describe_node(status, fields::key_writer(json.begin_object()));
+  fields::write(json.key("lease"), status.lease);
   json.key("peers").begin_array();
   for (const PeerStatus& peer : status.peers) write_peer_summary(json, peer);
   json.end_array().key("known_replicas").begin_array();

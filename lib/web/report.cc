@@ -21,13 +21,6 @@ Situation without_arguments_and_output(Situation situation) {
 
 }  // namespace
 
-void write_lost_state(JsonWriter& json, const LostState& state) {
-  json.begin_object().key("id").value(state.id()).key("position").value(position_text(state.position));
-  json.key("kept_at_ms").value(state.kept_wall_ms).key("why").value(state.why).key("transactions");
-  state.transactions ? json.value(*state.transactions) : json.null();
-  json.key("size_bytes").value(state.size_bytes()).end_object();
-}
-
 Reporter::Reporter(Node& node, WebThreads& threads)
     : node_(node), threads_(threads), pause_(threads.loop().timer([this] { begin(); })) {
   node_.watchers().add(*this);

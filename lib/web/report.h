@@ -9,6 +9,7 @@
 
 #include "db/kept/lost_state.h"
 #include "http/exchange.h"
+#include "json/fields.h"
 #include "node/core/watchers.h"
 #include "node/status/status.h"
 #include "web/web_threads.h"
@@ -23,7 +24,25 @@ struct NodeReport {
   std::map<std::string, std::vector<LostState>> lost;  // by database, the oldest first; also of deleted databases
 };
 
-void write_lost_state(JsonWriter& json, const LostState& state);
+void describe(fields::Is<LostState> auto& state, auto field) {
+  field("id", state.id(), {"For `litefs lost`."});
+  field("position", state.position);
+  field("kept_at_ms", state.kept_wall_ms, {"Since 1970."});
+  field("why", state.why);
+  field("transactions", state.transactions, {"At most so many were on this node alone."});
+  field("size_bytes", state.size_bytes());
+}
+
+// A database as the routes below /databases show it.
+struct DatabaseReport {
+  const DatabaseStatus& database;
+  std::optional<std::vector<LostState>> lost{};
+};
+
+void describe(fields::Is<DatabaseReport> auto& report, auto field) {
+  describe(report.database, field);
+  field("lost", report.lost, {.help = "Not in /status.", .is_omitted_if_null = true});
+}
 
 // An application's arguments, output and files may hold its secrets, so only administrators get them.
 enum class Audience : uint8_t { kReaders, kAdministrators };

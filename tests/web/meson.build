@@ -10,3 +10,8 @@ endif
 test('name-lookups', python, args: files('names_test.py'), kwargs: web_settings)
 test('web-metrics', python, args: files('metrics_test.py'), kwargs: web_settings)
 test('web-page', python, args: files('page_test.py'), suite: 'slow', kwargs: web_settings)
+
+openapi_schemas = executable('openapi_schemas', files('openapi_schemas.cc'), dependencies: [web_dep, precompiled['roles']],
+  override_options: test_options, cpp_args: test_args)
+test('web-openapi', python, args: files('openapi_test.py'), depends: openapi_schemas, timeout: test_seconds,
+  env: web_settings['env'] + ['LITEFS_OPENAPI_SCHEMAS=' + openapi_schemas.full_path()])

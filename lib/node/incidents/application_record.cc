@@ -2,16 +2,19 @@
 
 #include <algorithm>
 
+#include "json/fields.h"
+
 namespace litefs {
 
 RunReport RunReport::parse(std::string_view line) {
   const Json json = Json::parse_written(line).value_or(Json());
-  return {read_application(json["application"]), json["is_last"].is_true(), read_short_text(json["end"])};
+  return {fields::read<ApplicationStatus>(json["application"], kShortTexts), json["is_last"].is_true(),
+          fields::read<std::string>(json["end"], kShortTexts)};
 }
 
 std::string RunReport::line() const {
   JsonWriter json(JsonWriter::Layout::kOneLine);
-  write_application(json.begin_object().key("application"), application);
+  fields::write(json.begin_object().key("application"), application);
   std::string text = json.key("is_last").value(is_last).key("end").value(end).end_object().take();
   text.pop_back();
   return text;

@@ -2,6 +2,8 @@
 
 #include <sstream>
 
+#include "json/fields.h"
+
 namespace litefs {
 namespace {
 
@@ -10,7 +12,7 @@ std::string event_lines(const std::vector<TimelineEvent>& events) {
   std::string text = "\n";
   for (const TimelineEvent& event : events) {
     JsonWriter json(JsonWriter::Layout::kOneLine);
-    write_event(json, event);
+    fields::write(json, event);
     text += json.take();
   }
   return text;

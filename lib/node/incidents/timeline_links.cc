@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "json/fields.h"
 #include "repl/replica_connector.h"
 
 namespace litefs {
@@ -21,18 +22,17 @@ constexpr size_t kLinkLineBytesMax = 4u << 20;
 
 TimelineMessage TimelineMessage::parse(std::string_view line) {
   const Json json = Json::parse_written(line).value_or(Json()), nodes = json["nodes"], events = json["events"];
-  TimelineMessage message{.cluster_id = read_hex_id(json["cluster_id"])};
+  TimelineMessage message{.cluster_id = fields::read<uint64_t>(json["cluster_id"], {.is_hex = true})};
   if (nodes.size() != 0) message.nodes.emplace();
   for (size_t i = 0; i < std::min(nodes.size(), TimelineLinks::kSummariesMax); ++i)
     message.nodes->push_back(read_summary(nodes.at(i)));
   for (size_t i = 0; i < std::min(events.size(), EventTimeline::kEventsMax); ++i) {
     if (std::optional<TimelineEvent> event = read_event(events.at(i))) message.events.push_back(*std::move(event));
   }
-  const Json places = json["places"], gone = json["gone"];
+  const Json places = json["places"];
   for (size_t i = 0; i < std::min(places.size(), TimelineLinks::kPlacesMax); ++i)
     message.places.push_back(read_place(places.at(i)));
-  for (size_t i = 0; i < std::min(gone.size(), TimelineLinks::kPlacesMax); ++i)
-    message.gone.push_back({read_hex_id(gone.at(i))});
+  fields::read_into(message.gone, json["gone"], {.items_max = TimelineLinks::kPlacesMax});
   message.is_quiet = json["is_quiet"].is_true();
   return message;
 }
@@ -40,25 +40,12 @@ TimelineMessage TimelineMessage::parse(std::string_view line) {
 std::string TimelineMessage::line() const {
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object().key("cluster_id").value(hex16(cluster_id));
-  if (nodes) {
-    json.key("nodes").begin_array();
-    for (const NodeSummary& summary : *nodes) write_summary(json, summary);
-    json.end_array();
-  }
-  if (!places.empty()) {
-    json.key("places").begin_array();
-    for (const Placement& place : places) write_place(json, place);
-    json.end_array();
-  }
-  if (!gone.empty()) {
-    json.key("gone").begin_array();
-    for (const NodeId node : gone) json.value(hex16(node.value));
-    json.end_array();
-  }
+  if (nodes) fields::write(json.key("nodes"), *nodes);
+  if (!places.empty()) fields::write(json.key("places"), places);
+  if (!gone.empty()) fields::write(json.key("gone"), gone);
   if (is_quiet) json.key("is_quiet").value(true);
-  json.key("events").begin_array();
-  for (const TimelineEvent& event : events) write_event(json, event);
-  return json.end_array().end_object().take();
+  fields::write(json.key("events"), events);
+  return json.end_object().take();
 }
 
 void TimelineLinks::accept(std::unique_ptr<Stream> stream, ByteView received) {

@@ -2,17 +2,12 @@
 
 #include <algorithm>
 
-#include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "base/unit_text.h"
 
 namespace litefs {
 namespace {
-
-void write_backup_time(JsonWriter& json, int64_t wall_ms) {
-  wall_ms == 0 ? json.null() : json.value(rfc3339_text(wall_ms));
-}
 
 // Another primary's clock may be ahead of this one.
 std::string backup_age_text(int64_t wall_ms, int64_t now_wall_ms) {
@@ -27,18 +22,8 @@ std::string backup_lag_text(const BackupStatus& backup) {
 
 }  // namespace
 
-void write_backup_keys(JsonWriter& json, const BackupStatus& backup) {
-  json.key("state").value(backup_state_name(backup.state)).key("url").value(backup.url);
-  json.key("encrypted").value(backup.is_encrypted).key("error").value(backup.error);
-  json.key("damage").value(backup.damage).key("warning").value(backup.warning);
-  json.key("lag_ms").value(backup.lag_ms).key("databases_behind").value(backup.databases_behind);
-  write_backup_time(json.key("uploaded_at"), backup.uploaded_at_ms);
-  write_backup_time(json.key("verified_at"), backup.verified_at_ms);
-  write_backup_time(json.key("gap_at"), backup.gap_at_ms);
-  json.key("stored_bytes").value(backup.stored_bytes).key("uploaded_bytes").value(backup.uploaded_bytes);
-  json.key("requests").begin_object().key("put").value(backup.puts).key("get").value(backup.gets);
-  json.key("list").value(backup.lists).key("delete").value(backup.deletes);
-  json.key("failed").value(backup.failed_requests).end_object();
+std::optional<std::string> backup_time_text(int64_t wall_ms) {
+  return wall_ms == 0 ? std::nullopt : std::optional(rfc3339_text(wall_ms));
 }
 
 std::string backup_text(const BackupStatus& backup, int64_t now_wall_ms) {

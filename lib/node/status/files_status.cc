@@ -14,12 +14,6 @@ std::string with_commas(const std::vector<std::string>& paths) {
   return text;
 }
 
-void write_paths(JsonWriter& json, const std::vector<std::string>& paths) {
-  json.begin_array();
-  for (const std::string& path : paths) json.value(path);
-  json.end_array();
-}
-
 }  // namespace
 
 std::string Uncovered::sentence() const {
@@ -54,26 +48,10 @@ std::string files_line_with(const std::vector<std::string>& present, const std::
   }
   if (all.size() == present.size()) return "";
   JsonWriter json(JsonWriter::Layout::kOneLine);
-  write_paths(json, all);
+  fields::write(json, all);
   std::string line = "files.dir: " + json.take();
   line.pop_back();  // the newline
   return line;
-}
-
-void write_files(JsonWriter& json, const FilesStatus& files) {
-  json.begin_object().key("directories");
-  write_paths(json, files.directories);
-  json.key("count").value(files.count).key("size_bytes").value(files.size_bytes).key("lag_ms").value(files.lag_ms);
-  json.key("error").value(files.error).key("warning").value(files.warning).key("open");
-  write_paths(json, files.open);
-  json.end_object();
-}
-
-void write_uncovered(JsonWriter& json, const Uncovered& uncovered) {
-  json.begin_object().key("databases");
-  write_paths(json, uncovered.databases);
-  write_paths(json.key("directories"), uncovered.directories);
-  json.key("remedy").value(uncovered.remedy()).key("has_no_database").value(uncovered.has_no_database).end_object();
 }
 
 std::string files_text(const FilesStatus& files) {

@@ -1,16 +1,11 @@
-// What a node tells of the application's files, and of what it does not replicate. The keys in the status:
-//
-//   "files": {"directories": [...], "count", "size_bytes", "lag_ms", "error", "warning", "open": [...]} | null,
-//   "uncovered": {"databases": [paths], "directories": [paths], "remedy", "has_no_database": true | false}
-//
-// Thread rule: plain values.
+// What a node tells of the application's files, and of what it does not replicate. Thread rule: plain values.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
-#include "base/json_writer.h"
+#include "json/fields.h"
 
 namespace litefs {
 
@@ -27,6 +22,17 @@ struct FilesStatus {
   std::string undone{};             // a file that a program has changed on this replica in the last minutes
 };
 
+void describe(fields::Is<FilesStatus> auto& files, auto field) {
+  field("directories", files.directories);
+  field("count", files.count);
+  field("size_bytes", files.size_bytes);
+  field("lag_ms", files.lag_ms);
+  field("error", files.error, {"Why files are not copied; empty when they are."});
+  field("warning", files.warning,
+        {"Tells if one of root's files is left out, or a start has found many files removed."});
+  field("open", files.open, {"Up to ten open logs and uploads, which are copied late."});
+}
+
 // What the application writes, and a failover or a restore would not bring back.
 struct Uncovered {
   std::vector<std::string> databases{};
@@ -41,11 +47,16 @@ struct Uncovered {
   std::string remedy() const;
 };
 
+void describe(fields::Is<Uncovered> auto& uncovered, auto field) {
+  field("databases", uncovered.databases);
+  field("directories", uncovered.directories, {"Those outside of files.dir in which it keeps files."});
+  field("remedy", uncovered.remedy());
+  field("has_no_database", uncovered.has_no_database);
+}
+
 // "files.dir: [...]", with the directories that it has and those that it is to get. The key refuses one that
 // contains another, or has another's last name. Empty: it can take none.
 std::string files_line_with(const std::vector<std::string>& present, const std::vector<std::string>& added);
-void write_files(JsonWriter& json, const FilesStatus& files);
-void write_uncovered(JsonWriter& json, const Uncovered& uncovered);
 std::string files_text(const FilesStatus& files);
 
 }  // namespace litefs

@@ -4,28 +4,6 @@
 
 namespace litefs {
 
-void write_lease(JsonWriter& json, const LeaseStatus& lease) {
-  json.begin_object().key("type").value(kLeaseTypeNames[static_cast<int>(lease.type)]);
-  json.key("holder").value(lease.holder.hostname).key("durability").value(lease.durability);
-  json.key("members").begin_array();
-  for (const LeaseMemberStatus& member : lease.members) {
-    json.begin_object().key("node_id").value(hex16(member.peer.node.value)).key("hostname").value(member.peer.hostname);
-    json.key("url").value(member.peer.url).key("voter").value(member.is_voter);
-    json.key("in_sync").value(member.is_in_sync).end_object();
-  }
-  json.end_array().key("unknown_outcomes").value(lease.unknown_outcomes).key("fallbacks").value(lease.fallbacks);
-  if (const std::optional<ForwardingStatus>& counts = lease.forwarding) {
-    json.key("forwarding").begin_object().key("commits").value(counts->commits).key("waits").value(counts->waits);
-    json.key("waited_ms").value(counts->waited_ms).key("conflicts").value(counts->conflicts);
-    json.key("refused").value(counts->refused).key("unknown").value(counts->unknown);
-    json.key("taken").value(counts->taken).end_object();
-  }
-  json.key("leads_because").value(lease.leads_because).key("takes_writes").value(lease.takes_writes);
-  json.key("can_lose").value(lease.can_lose).key("unguarded_writers").begin_array();
-  for (const std::string& program : lease.unguarded_writers) json.value(program);
-  json.end_array().end_object();
-}
-
 std::string lease_text(const LeaseStatus& lease) {
   std::string out;
   if (lease.type != LeaseType::kStatic || lease.durability != "async") {

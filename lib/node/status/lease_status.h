@@ -1,20 +1,13 @@
-// What a node tells about its lease, as a part of its status (status.h). The JSON:
-//
-//   {"type": "static" | "raft" | "etcd" | "consul" | "bucket", "holder": host name or "",
-//    "durability": as the PRAGMA has it,
-//    "members": [{"node_id", "hostname", "url", "voter", "in_sync"}], "unknown_outcomes", "fallbacks",
-//    "can_lose": a sentence, "leads_because": on the primary, a clause, "unguarded_writers": [names of programs],
-//    "takes_writes": this node is the primary, and its lease has not run out}
-//
-// "unknown_outcomes" and "fallbacks" count commits since the node's start (commit_gate.h).
-// Thread rule: plain values, any thread.
+// What a node tells about its lease, as a part of its status (status.h). Thread rule: plain values, any thread.
 #pragma once
 
+#include <array>
+#include <optional>
 #include <string>
 #include <vector>
 
-#include "base/json_writer.h"
 #include "config/lease_options.h"
+#include "json/fields.h"
 #include "lease/lease.h"
 
 namespace litefs {
@@ -25,6 +18,14 @@ struct LeaseMemberStatus {
   bool is_in_sync = false;   // roster.h; never while this node has no primary
   bool was_in_sync = false;  // by the last primary's word, while this node has none
 };
+
+void describe(fields::Is<LeaseMemberStatus> auto& member, auto field) {
+  field("node_id", member.peer.node);
+  field("hostname", member.peer.hostname);
+  field("url", member.peer.url);
+  field("voter", member.is_voter);
+  field("in_sync", member.is_in_sync);
+}
 
 // Since the node's start.
 struct ForwardingStatus {
@@ -37,12 +38,22 @@ struct ForwardingStatus {
   uint64_t taken = 0;  // commits of replicas, as the primary
 };
 
+void describe(fields::Is<ForwardingStatus> auto& counts, auto field) {
+  field("commits", counts.commits);
+  field("waits", counts.waits);
+  field("waited_ms", counts.waited_ms);
+  field("conflicts", counts.conflicts);
+  field("refused", counts.refused);
+  field("unknown", counts.unknown);
+  field("taken", counts.taken);
+}
+
 struct LeaseStatus {
   LeaseType type = LeaseType::kStatic;
   LeasePeer holder{};
   std::string durability = "async";
   std::vector<LeaseMemberStatus> members{};
-  uint64_t unknown_outcomes = 0;
+  uint64_t unknown_outcomes = 0;  // these two count commits since the node's start (commit_gate.h)
   uint64_t fallbacks = 0;
   std::optional<ForwardingStatus> forwarding{};  // nothing: replicas refuse writes
   std::string can_lose{};                        // loss.h
@@ -51,7 +62,24 @@ struct LeaseStatus {
   bool takes_writes = false;
 };
 
-void write_lease(JsonWriter& json, const LeaseStatus& lease);
+inline auto names_of(LeaseType /*type*/) { return std::to_array(kLeaseTypeNames); }
+
+void describe(fields::Is<LeaseStatus> auto& lease, auto field) {
+  field("type", lease.type);
+  field("holder", lease.holder.hostname);
+  field("durability", lease.durability);
+  field("members", lease.members);
+  field("unknown_outcomes", lease.unknown_outcomes);
+  field("fallbacks", lease.fallbacks);
+  field("forwarding", lease.forwarding,
+        {.help = "Only with replica-writes: forward. Counted since the node's start.", .is_omitted_if_null = true});
+  field("leads_because", lease.leads_because, {"Why this node is the primary. Empty on other nodes."});
+  field("takes_writes", lease.takes_writes, {"This node is the primary, and its lease has not run out."});
+  field("can_lose", lease.can_lose, {"What this set-up can lose, in a sentence."});
+  field("unguarded_writers", lease.unguarded_writers,
+        {"The programs that have committed without the preloaded library since the node's start."});
+}
+
 std::string lease_text(const LeaseStatus& lease);
 
 }  // namespace litefs

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "env/file.h"
+#include "json/fields.h"
 
 namespace litefs {
 
@@ -18,6 +19,12 @@ struct LocalFilesStatus {
   uint64_t size_bytes = 0;
   std::vector<std::string> names;  // the first kLocalNamesMax
 };
+
+void describe(fields::Is<LocalFilesStatus> auto& local, auto field) {
+  field("files", local.files);
+  field("size_bytes", local.size_bytes);
+  field("names", local.names);
+}
 
 // What cannot be read, or vanishes meanwhile, is left out.
 LocalFilesStatus count_local_files(FileSystem& files, const std::string& data_dir);

@@ -1,19 +1,14 @@
-// Where the nodes of a cluster are, and how their data reaches them. The key in the status:
-//
-//   "regions": [{"name", "nodes": [{"node_id", "hostname", "region", "role": "primary" | "replica" | "read-replica",
-//                                   "source_id", "round_trip_ms", "lag_ms", "problem"}]}]
-//
-// The primary's region comes first, and nodes without a region have the name "". A value that is not known is null.
-// Thread rule: plain values.
+// Where the nodes of a cluster are, and how their data reaches them. Thread rule: plain values.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "base/json_writer.h"
 #include "base/types.h"
+#include "json/fields.h"
 #include "json/json.h"
 
 namespace litefs {
@@ -35,10 +30,33 @@ struct Placement {
   bool operator==(const Placement&) const = default;
 };
 
-void write_place(JsonWriter& json, const Placement& place);
+inline auto names_of(Placement::Role /*role*/) { return std::array{"primary", "replica", "read-replica"}; }
+
+void describe(fields::Is<Placement> auto& place, auto field) {
+  field("node_id", place.node);
+  field("hostname", place.hostname);
+  field("region", place.region);
+  field("role", place.role);
+  field("source_id", place.source, {.help = "The node that feeds it.", .is_null_if_zero = true});
+  field("round_trip_ms", place.round_trip_ms, {"To its source."});
+  field("lag_ms", place.lag_ms, {"Behind the primary, rounded down to whole seconds."});
+  field("problem", place.problem, {"A present problem of a read replica, or empty."});
+}
+
+struct RegionNodes {
+  std::string name{};  // empty for the nodes without a region
+  std::vector<Placement> nodes{};
+};
+
+void describe(fields::Is<RegionNodes> auto& region, auto field) {
+  field("name", region.name);
+  field("nodes", region.nodes);
+}
+
 // Texts are cut to their limits.
 Placement read_place(const Json& json);
-void write_regions(JsonWriter& json, const std::vector<Placement>& places);
+// The primary's region comes first. Within a region, relays come before the replicas that they feed.
+std::vector<RegionNodes> group_by_region(std::vector<Placement> places);
 // A table. Empty if no node has a region or is a read replica.
 std::string regions_text(const std::vector<Placement>& places);
 

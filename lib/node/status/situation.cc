@@ -1,14 +1,8 @@
 #include "node/status/situation.h"
 
 #include <algorithm>
-#include <array>
 
 namespace litefs {
-namespace {
-
-constexpr std::array<const char*, 4> kApplicationStateNames = {"running", "failed", "ended", "stopped"};
-
-}  // namespace
 
 bool Situation::is_outage() const {
   return std::any_of(timeline.begin(), timeline.end(), [this](const TimelineEvent& event) {
@@ -65,67 +59,11 @@ void remove_arguments_and_output(TimelineEvent& event) {
     event.what = "a command before the application has failed";
 }
 
-void write_application(JsonWriter& json, const ApplicationStatus& application) {
-  json.begin_object().key("command").value(application.command);
-  json.key("state").value(kApplicationStateNames[static_cast<size_t>(application.state)]);
-  json.key("pid").value(application.pid).key("since_ms").value(application.since_ms);
-  write_output_lines(json.key("restarts").value(application.restarts).key("output"), application.output);
-  json.end_object();
-}
-
-ApplicationStatus read_application(const Json& json) {
-  ApplicationStatus application{.command = read_short_text(json["command"]),
-                                .pid = json["pid"].number(),
-                                .since_ms = read_milliseconds(json["since_ms"]),
-                                .restarts = json["restarts"].number(),
-                                .output = read_output_lines(json["output"])};
-  for (size_t i = 0; i < kApplicationStateNames.size(); ++i) {
-    if (json["state"].text() == kApplicationStateNames[i]) application.state = static_cast<ApplicationStatus::State>(i);
-  }
-  return application;
-}
-
-void write_summary(JsonWriter& json, const NodeSummary& summary) {
-  json.begin_object().key("node_id").value(hex16(summary.node.value)).key("hostname").value(summary.hostname);
-  json.key("is_primary").value(summary.is_primary).key("applications").begin_array();
-  for (const ApplicationStatus& application : summary.applications) write_application(json, application);
-  write_standby(json.end_array().key("standby"), summary.standby);
-  json.key("proxy");
-  if (const std::optional<ProxyStatus>& proxy = summary.proxy) {
-    json.begin_object().key("period_ms").value(proxy->period_ms).key("requests").value(proxy->requests);
-    json.key("failures").value(proxy->failures).key("server_errors").value(proxy->server_errors);
-    json.key("waits").value(proxy->waits).key("waited_ms").value(proxy->waited_ms).end_object();
-  } else {
-    json.null();
-  }
-  json.end_object();
-}
-
 NodeSummary read_summary(const Json& json) {
-  NodeSummary summary{.node = {read_hex_id(json["node_id"])},
-                      .hostname = read_short_text(json["hostname"]),
-                      .is_primary = json["is_primary"].is_true(),
-                      .standby = read_standby(json["standby"])};
-  const Json applications = json["applications"], proxy = json["proxy"];
-  for (size_t i = 0; i < std::min(applications.size(), NodeSummary::kApplicationsMax); ++i)
-    summary.applications.push_back(read_application(applications.at(i)));
-  if (!proxy.is_object()) return summary;
-  summary.proxy = ProxyStatus{.period_ms = read_milliseconds(proxy["period_ms"]),
-                              .requests = proxy["requests"].number(),
-                              .failures = proxy["failures"].number(),
-                              .server_errors = proxy["server_errors"].number(),
-                              .waits = proxy["waits"].number(),
-                              .waited_ms = proxy["waited_ms"].number()};
+  auto summary = fields::read<NodeSummary>(json, kShortTexts);
+  // A stage that a later release has added must not read as "absent", which would raise a warning.
+  if (!fields::enum_named<GuardStage>(json["standby"]["stage"].text())) summary.standby.reset();
   return summary;
-}
-
-void write_situation_keys(JsonWriter& json, const Situation& situation) {
-  json.key("outage").value(situation.is_outage()).key("recent_incidents").value(situation.recent_incidents);
-  json.key("nodes").begin_array();
-  for (const NodeSummary& summary : situation.nodes) write_summary(json, summary);
-  json.end_array().key("timeline").begin_array();
-  for (const TimelineEvent& event : situation.timeline) write_event(json, event);
-  write_regions(json.end_array().key("regions"), situation.places);
 }
 
 Situation read_situation(const Json& status) {

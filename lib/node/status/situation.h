@@ -1,21 +1,13 @@
-// What a node knows of the whole cluster's applications, proxies and incidents. The keys in the status:
-//
-//   "outage": whether clients are not served, "recent_incidents": how many there were in the last hour,
-//   "nodes": [{"node_id", "hostname", "is_primary",
-//              "applications": [{"command", "state": "running" | "failed" | "ended" | "stopped", "pid", "since_ms",
-//                                "restarts", "output": [lines]}],
-//              "proxy": {"period_ms", "requests", "failures", "server_errors", "waits", "waited_ms"} | null,
-//              "standby": see standby_status.h}],
-//   "timeline": [see timeline_event.h], the oldest first, "regions": see regions.h
-//
-// "nodes" begins with this node, and has those that it hears from now. Thread rule: plain values.
+// What a node knows of the whole cluster's applications, proxies and incidents. Thread rule: plain values.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "json/fields.h"
 #include "node/status/regions.h"
 #include "node/status/standby_status.h"
 #include "node/status/timeline_event.h"
@@ -35,6 +27,17 @@ struct ApplicationStatus {
   std::vector<std::string> output{};
 };
 
+inline auto names_of(ApplicationStatus::State /*state*/) { return std::array{"running", "failed", "ended", "stopped"}; }
+
+void describe(fields::Is<ApplicationStatus> auto& application, auto field) {
+  field("command", application.command);
+  field("state", application.state);
+  field("pid", application.pid);
+  field("since_ms", application.since_ms);
+  field("restarts", application.restarts);
+  field("output", application.output, kOutputLines);
+}
+
 // Of about the last minute. A request counts on the node that the client has asked; a failure or a wait where it
 // occurs.
 struct ProxyStatus {
@@ -46,6 +49,15 @@ struct ProxyStatus {
   uint64_t waited_ms = 0;
 };
 
+void describe(fields::Is<ProxyStatus> auto& proxy, auto field) {
+  field("period_ms", proxy.period_ms);
+  field("requests", proxy.requests);
+  field("failures", proxy.failures);
+  field("server_errors", proxy.server_errors);
+  field("waits", proxy.waits);
+  field("waited_ms", proxy.waited_ms);
+}
+
 struct NodeSummary {
   static constexpr size_t kApplicationsMax = 8;
 
@@ -56,6 +68,16 @@ struct NodeSummary {
   std::optional<ProxyStatus> proxy{};
   std::optional<StandbyStatus> standby{};  // nothing: it has no such application
 };
+
+void describe(fields::Is<NodeSummary> auto& summary, auto field) {
+  field("node_id", summary.node);
+  field("hostname", summary.hostname);
+  field("is_primary", summary.is_primary);
+  field("applications", summary.applications,
+        {.help = "The commands that litefs runs.", .items_max = NodeSummary::kApplicationsMax});
+  field("standby", summary.standby, {"Of a candidate whose application runs on the primary alone."});
+  field("proxy", summary.proxy, {"Of about the last minute."});
+}
 
 struct Situation {
   static constexpr int64_t kRecentMs = 3'600'000;
@@ -77,17 +99,24 @@ struct Situation {
   const TimelineEvent* last_exit() const;
 };
 
+// These keys stand directly in the status.
+void describe(fields::Is<Situation> auto& situation, auto field) {
+  field("outage", situation.is_outage(), {"Whether clients are not served."});
+  field("recent_incidents", situation.recent_incidents, {"How many there were in the last hour."});
+  field("nodes", situation.nodes, {"This node, and then those that it hears from."});
+  field("timeline", situation.timeline,
+        {"The events of all nodes, the oldest first. An event that lasts is a present problem."});
+  field("regions", group_by_region(situation.places),
+        {"The nodes that are connected, directly or through a relay. The primary's region comes first."});
+}
+
 // For those who may not administer, as both can hold secrets.
 void remove_arguments_and_output(NodeSummary& node);
 void remove_arguments_and_output(TimelineEvent& event);
 
-void write_application(JsonWriter& json, const ApplicationStatus& application);
-ApplicationStatus read_application(const Json& json);
-void write_summary(JsonWriter& json, const NodeSummary& summary);
+// Texts and lists are cut to their limits.
 NodeSummary read_summary(const Json& json);
-// Writes into an object that is begun.
-void write_situation_keys(JsonWriter& json, const Situation& situation);
-// From a node's status. That of an earlier release gives an empty one.
+// From a node's status.
 Situation read_situation(const Json& status);
 
 }  // namespace litefs

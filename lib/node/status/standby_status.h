@@ -1,20 +1,14 @@
 // What a node tells of an application that runs on the primary alone, so that the others know whether a failover to it
-// would work. In the status:
-//
-//   {"stage": "absent" | "waiting" | "starting" | "running" | "healthy",
-//    "installation": {"machine", "obstacle", "is_target_taken", "variables": [names],
-//                     "parts": [{"role", "name", "digest"}]} | null} | null
-//
-// Thread rule: plain values.
+// would work. Thread rule: plain values.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "base/json_writer.h"
-#include "json/json.h"
+#include "json/fields.h"
 
 namespace litefs {
 
@@ -25,6 +19,7 @@ enum class GuardStage {
   kRunning,   // it runs, and has no health URL
   kHealthy,
 };
+inline auto names_of(GuardStage /*stage*/) { return std::array{"absent", "waiting", "starting", "running", "healthy"}; }
 
 // What a machine has of the things that the application needs in order to start.
 struct Installation {
@@ -45,6 +40,20 @@ struct Installation {
   std::vector<Part> parts{};
 };
 
+void describe(fields::Is<Installation::Part> auto& part, auto field) {
+  field("role", part.role);
+  field("name", part.name);
+  field("digest", part.digest, {.is_hex = true});
+}
+
+void describe(fields::Is<Installation> auto& installation, auto field) {
+  field("machine", installation.machine, {.is_hex = true});
+  field("obstacle", installation.obstacle);
+  field("is_target_taken", installation.is_target_taken);
+  field("variables", installation.variables, {.items_max = Installation::kVariablesMax});
+  field("parts", installation.parts, {.items_max = Installation::kPartsMax});
+}
+
 struct StandbyStatus {
   GuardStage stage = GuardStage::kAbsent;
   std::optional<Installation> installation{};  // nothing: it is not known
@@ -53,7 +62,9 @@ struct StandbyStatus {
   std::string flaw_beside(const StandbyStatus& primary) const;
 };
 
-void write_standby(JsonWriter& json, const std::optional<StandbyStatus>& standby);
-std::optional<StandbyStatus> read_standby(const Json& json);
+void describe(fields::Is<StandbyStatus> auto& standby, auto field) {
+  field("stage", standby.stage);
+  field("installation", standby.installation, {"What its machine has of the application. Only for administrators."});
+}
 
 }  // namespace litefs

@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <limits>
 
-#include "base/json_writer.h"
 #include "base/text_table.h"
 #include "base/time_text.h"
 #include "base/unit_text.h"
@@ -17,40 +16,6 @@ namespace {
 
 // Databases that are named for each replica.
 constexpr size_t kPeerDatabasesMax = 5;
-
-void write_optional(JsonWriter& json, const std::optional<int64_t>& value) {
-  if (value)
-    json.value(*value);
-  else
-    json.null();
-}
-
-void write_software(JsonWriter& json, const wire::Software& software) {
-  json.key("version").value(software.version).key("git_commit").value(software.commit);
-}
-
-void write_passthrough(JsonWriter& json, const std::optional<Status>& passthrough) {
-  if (!passthrough) {
-    json.null();
-    return;
-  }
-  const std::string reason = passthrough->ok() ? "" : passthrough->error().message();
-  json.begin_object().key("on").value(passthrough->ok()).key("reason").value(reason).end_object();
-}
-
-void write_peer(JsonWriter& json, const PeerStatus& peer) {
-  json.begin_object();
-  json.key("node_id").value(hex16(peer.node_id.value)).key("hostname").value(peer.hostname);
-  json.key("address").value(peer.address);
-  json.key("connected_since_ms").value(peer.connected_since_ms);
-  write_software(json, peer.software);
-  json.key("databases").begin_array();
-  for (const PeerDatabaseStatus& db : peer.databases) {
-    json.begin_object().key("name").value(db.name).key("txid").value(hex16(db.txid.value));
-    json.key("behind_txids").value(db.behind_txids).key("detail").value(db.detail).end_object();
-  }
-  json.end_array().end_object();
-}
 
 std::string progress_text(const LoadProgress& progress) {
   std::string out = size_text(progress.bytes) + " of " + size_text(progress.total_bytes);
@@ -78,16 +43,6 @@ std::string security_text(const SecurityStatus& security) {
   if (!security.error.empty()) out += "\n  " + printable(security.error);
   if (!security.risk.empty()) out += "\n  not protected: " + printable(security.risk);
   return out;
-}
-
-void write_security(JsonWriter& json, const SecurityStatus& security) {
-  json.begin_object().key("tls").value(security.tls).key("accepts_plain").value(security.accepts_plain);
-  json.key("secret_ids").begin_array();
-  for (const std::string& id : security.secret_ids) json.value(id);
-  json.end_array();
-  json.key("risk").value(security.risk).key("error").value(security.error);
-  write_optional(json.key("certificate_expires_ms"), security.certificate_until_ms);
-  json.end_object();
 }
 
 std::string heading_text(const NodeStatus& status) {
@@ -198,17 +153,6 @@ std::string local_files_text(const NodeStatus& status) {
          size_text(status.local_files->size_bytes) + ", on this node alone\n";
 }
 
-void write_local_files(JsonWriter& json, const std::optional<LocalFilesStatus>& local) {
-  if (!local) {
-    json.null();
-    return;
-  }
-  json.begin_object().key("files").value(local->files).key("size_bytes").value(local->size_bytes);
-  json.key("names").begin_array();
-  for (const std::string& name : local->names) json.value(name);
-  json.end_array().end_object();
-}
-
 // The roster keeps a dead node in sync until a commit passes it by, which beside its PROBLEM would only puzzle.
 LeaseStatus shown_lease(const NodeStatus& status, const Situation& situation) {
   LeaseStatus lease = status.lease;
@@ -253,83 +197,7 @@ const char* database_remedy(DatabaseState state, const std::string& detail, bool
              : "put its files back and restart the node, or give it up with 'litefs delete'";
 }
 
-void write_database_keys(JsonWriter& json, const DatabaseStatus& db) {
-  json.key("name").value(db.name).key("id").value(hex16(db.id.value));
-  json.key("page_size").value(db.page_size).key("size_bytes").value(db.size_bytes);
-  json.key("epoch").value(db.position.epoch.value);
-  json.key("txid").value(hex16(db.position.txid.value));
-  json.key("checksum").value(hex16(db.position.checksum.value));
-  json.key("position").value(position_text(db.position));
-  json.key("state").value(database_state_name(db.state)).key("detail").value(db.detail);
-  write_optional(json.key("lag_ms"), db.lag_ms);
-  json.key("log_bytes").value(db.log_bytes);
-  json.key("progress");
-  if (db.progress) {
-    json.begin_object();
-    json.key("bytes").value(db.progress->bytes).key("total_bytes").value(db.progress->total_bytes);
-    json.key("bytes_per_s").value(db.progress->bytes_per_s);
-    write_optional(json.key("eta_s"), db.progress->eta_s);
-    json.end_object();
-  } else {
-    json.null();
-  }
-  write_optional(json.key("behind_txids"), db.behind_txids);
-  write_optional(json.key("behind_bytes"), db.behind_bytes);
-}
-
-void write_node_keys(JsonWriter& json, const NodeStatus& status) {
-  write_software(json, {status.version, status.commit});
-  json.key("role").value(node_role_name(status.role));
-  json.key("hostname").value(status.hostname).key("node_id").value(hex16(status.node_id.value));
-  json.key("cluster_id").value(hex16(status.cluster_id)).key("epoch").value(status.epoch.value);
-  json.key("mount").value(status.mount).key("passthrough");
-  write_passthrough(json, status.passthrough);
-  write_security(json.key("security"), status.security);
-  json.key("plain_dir").value(status.plain_dir).key("addr").value(status.addr).key("primary");
-  if (status.primary) {
-    json.begin_object().key("hostname").value(status.primary->hostname);
-    json.key("url").value(status.primary->url).key("connected").value(status.primary->connected);
-    json.key("error").value(status.primary->error);
-    write_software(json, status.primary->software);
-    json.end_object();
-  } else {
-    json.null();
-  }
-  write_optional(json.key("lag_ms"), status.lag_ms);
-  json.key("detail").value(status.detail).key("disk").value(status.disk);
-  write_uncovered(json.key("uncovered"), status.application.uncovered);
-  status.application.files ? write_files(json.key("files"), *status.application.files) : void(json.key("files").null());
-  if (status.application.situation) write_situation_keys(json, *status.application.situation);
-  json.key("waits_for").value(status.waits_for).key("backup");
-  if (status.backup) {
-    write_backup_keys(json.begin_object(), *status.backup);
-    json.end_object();
-  } else {
-    json.null();
-  }
-}
-
-std::string status_json(const NodeStatus& status) {
-  JsonWriter json;
-  write_node_keys(json.begin_object(), status);
-  json.key("databases").begin_array();
-  for (const DatabaseStatus& db : status.databases) {
-    write_database_keys(json.begin_object(), db);
-    json.end_object();
-  }
-  json.end_array().key("local_files");
-  write_local_files(json, status.local_files);
-  json.key("peers").begin_array();
-  for (const PeerStatus& peer : status.peers) write_peer(json, peer);
-  json.end_array().key("rejected").begin_array();
-  for (const RejectedFile& file : status.rejected) {
-    json.begin_object().key("path").value(file.path).key("size_bytes").value(file.size_bytes).end_object();
-  }
-  write_optional(json.end_array().key("would_lose_txids"), status.would_lose_txids);
-  write_lease(json.key("lease"), status.lease);
-  json.end_object();
-  return json.take();
-}
+std::string status_json(const NodeStatus& status) { return fields::to_json(status); }
 
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others) {
   const Situation none;

@@ -1,41 +1,13 @@
-// What a running node tells about itself, and how it is shown.
+// What a running node tells about itself. status_reporter.cc fills a NodeStatus, and status_json() and status_text()
+// render it.
 //
-// The node fills a NodeStatus; status_json and status_text render it.
+// Each record lists its JSON keys in describe() (json/fields.h). Keys are only ever added. To add one, add the field and
+// its line there, fill it in status_reporter.cc, and run `tests/web/openapi_test.py -write`.
 //
-// The JSON, of which keys are only ever added ("id" and the like are 16 lower-case hex digits):
-//
-//   {"version", "git_commit", "role": "primary" | "replica" | "starting" | "catching-up" | "stepping-down",
-//    "hostname", "node_id", "cluster_id", "epoch", "mount", "passthrough": {"on", "reason"} | null,
-//    "plain_dir": where applications open the databases of `litefs serve`, else "",
-//    "security": {"tls": "off" | "secret" | "certificates", "accepts_plain", "secret_ids": [...], "risk", "error",
-//                 "certificate_expires_ms": since 1970 | null},
-//    "addr", "primary": {"hostname", "url", "connected", "error", "version", "git_commit"} | null, "lag_ms",
-//    "disk": "ok" | "hung" | "full" | "read-only" | "failing", "backup": see backup_status.h | null,
-//    "files", "uncovered": see files_status.h, "outage", "recent_incidents", "nodes", "timeline": see situation.h,
-//    "detail", "waits_for", "databases": [{"name", "id", "page_size", "size_bytes", "epoch", "txid", "checksum",
-//                   "position": "TXID/CHECKSUM", "state": "ready" | "loading" | "fenced" | "stopped" | "opening",
-//                   "detail", "lag_ms", "log_bytes",
-//                   "progress": {"bytes", "total_bytes", "bytes_per_s", "eta_s"} | null,
-//                   "behind_txids", "behind_bytes"}],
-//    "local_files": {"files", "size_bytes", "names": [...]} | null,
-//    "peers": [{"node_id", "hostname", "address", "connected_since_ms", "version", "git_commit",
-//               "databases": [{"name", "txid", "behind_txids", "detail"}]}],
-//    "rejected": [{"path", "size_bytes"}], "would_lose_txids", "lease": see lease_status.h}
-//
-// "epoch" and "behind_..." are numbers; "connected_since_ms" is wall-clock milliseconds since 1970; "eta_s" is null
-// while it is unknown. "lag_ms" is null until a replica has had everything once since its start, "behind_..." while it
-// has no connection. "primary" is null on the primary and where none is known; its "error" says why there is no
-// connection. "waits_for" says why a replica is not ready for applications, and is empty when it is. "local_files" are
-// those beside the databases, on this node alone (the first kLocalNamesMax names); null where the mount has none.
-// "rejected" are files that were put among the databases and are none. "would_lose_txids": how many transactions
-// the primary had at its last heartbeat that this replica has not; null where it has heard none. The primary's
-// "version" is empty while there is no connection, and a "git_commit" is empty if it is not known.
-//
-// A new field of a database also goes into db/state/status_board.h, status_reporter.cc, embed/ipc_protocol.cc (with
-// another number in its hello), embed/c_api.cc, litefs.h, litefs.hpp and vfs/tables.cc. Thread rule: plain values, any
-// thread.
+// Thread rule: plain values, any thread.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -46,17 +18,17 @@
 #include "base/types.h"
 #include "db/state/database_state.h"
 #include "db/state/rejected_files.h"
+#include "json/fields.h"
 #include "node/core/version.h"
 #include "node/status/backup_status.h"
 #include "node/status/files_status.h"
 #include "node/status/lease_status.h"
 #include "node/status/local_files_status.h"
 #include "node/status/node_role.h"
+#include "node/status/situation.h"
 #include "tls/security.h"
 
 namespace litefs {
-
-struct Situation;
 
 inline constexpr const char* kDiskOk = "ok";
 
@@ -66,6 +38,13 @@ struct LoadProgress {
   uint64_t bytes_per_s = 0;
   std::optional<int64_t> eta_s;
 };
+
+void describe(fields::Is<LoadProgress> auto& progress, auto field) {
+  field("bytes", progress.bytes);
+  field("total_bytes", progress.total_bytes);
+  field("bytes_per_s", progress.bytes_per_s);
+  field("eta_s", progress.eta_s);
+}
 
 struct DatabaseStatus {
   std::string name;
@@ -85,6 +64,28 @@ struct DatabaseStatus {
   bool is_damaged = false;  // for metrics alone; `detail` says how
 };
 
+inline auto names_of(DatabaseState) { return fields::names_up_to<DatabaseState::kStopped>(database_state_name); }
+
+void describe(fields::Is<DatabaseStatus> auto& db, auto field) {
+  field("name", db.name);
+  field("id", db.id);
+  field("page_size", db.page_size);
+  field("size_bytes", db.size_bytes);
+  field("epoch", db.position.epoch.value);
+  field("txid", db.position.txid);
+  field("checksum", db.position.checksum);
+  field("position", db.position);
+  field("state", db.state);
+  field("detail", db.detail);
+  field("lag_ms", db.lag_ms, {"Null until a replica has caught up once."});
+  field("log_bytes", db.log_bytes);
+  field("progress", db.progress);
+  field("behind_txids", db.behind_txids, {"Null on the primary, and without a connection."});
+  field("behind_bytes", db.behind_bytes);
+}
+
+inline constexpr fields::Form kGitCommit{"The commit that the program was built from; empty if it is not known."};
+
 struct PrimaryStatus {
   std::string hostname;  // empty until the primary has said it
   std::string url;
@@ -94,12 +95,28 @@ struct PrimaryStatus {
   wire::Software software{.version = ""};
 };
 
+void describe(fields::Is<PrimaryStatus> auto& primary, auto field) {
+  field("hostname", primary.hostname);
+  field("url", primary.url);
+  field("connected", primary.connected);
+  field("error", primary.error, {"Why there is no connection."});
+  field("version", primary.software.version, {"Empty while there is no connection."});
+  field("git_commit", primary.software.commit, kGitCommit);
+}
+
 struct PeerDatabaseStatus {
   std::string name;
   TxId txid;
   uint64_t behind_txids = 0;
   std::string detail{};  // why it is sent nothing
 };
+
+void describe(fields::Is<PeerDatabaseStatus> auto& db, auto field) {
+  field("name", db.name);
+  field("txid", db.txid);
+  field("behind_txids", db.behind_txids);
+  field("detail", db.detail);
+}
 
 struct PeerStatus {
   NodeId node_id;
@@ -111,6 +128,45 @@ struct PeerStatus {
   wire::Software software{};
   bool is_read_replica = false;  // not in the JSON
 };
+
+void describe(fields::Is<PeerStatus> auto& peer, auto field) {
+  field("node_id", peer.node_id);
+  field("hostname", peer.hostname);
+  field("address", peer.address);
+  field("connected_since_ms", peer.connected_since_ms, {"Since 1970."});
+  field("version", peer.software.version);
+  field("git_commit", peer.software.commit, kGitCommit);
+  field("databases", peer.databases);
+}
+
+void describe(fields::Is<SecurityStatus> auto& security, auto field) {
+  static constexpr std::array kModes{"off", "secret", "certificates"};
+  field("tls", security.tls, {.choices = kModes});
+  field("accepts_plain", security.accepts_plain,
+        {"Whether a connection without TLS may do everything but manage tokens."});
+  field("secret_ids", security.secret_ids,
+        {"An id for each secret that TLS uses, the newer one first. It does not reveal the secret."});
+  field("risk", security.risk, {"Why the port is open to strangers. Empty if it is not, or if that is meant."});
+  field("error", security.error,
+        {"What is wrong with the node's certificate, or why TLS with a node has failed lately."});
+  field("certificate_expires_ms", security.certificate_until_ms,
+        {"Of security.cert-file, since 1970. Null without one."});
+}
+
+void describe(fields::Is<RejectedFile> auto& file, auto field) {
+  field("path", file.path);
+  field("size_bytes", file.size_bytes);
+}
+
+// NodeStatus::passthrough, as the JSON has it.
+struct PassthroughStatus {
+  Status state;
+};
+
+void describe(fields::Is<PassthroughStatus> auto& passthrough, auto field) {
+  field("on", passthrough.state.ok());
+  field("reason", passthrough.state.ok() ? std::string() : passthrough.state.error().message());
+}
 
 // It has over 25 fields: each key of the JSON has one.
 struct NodeStatus {
@@ -146,13 +202,52 @@ struct NodeStatus {
   } application;
 };
 
+inline auto names_of(NodeRole) { return fields::names_up_to<NodeRole::kSteppingDown>(node_role_name); }
+
+// The keys that GET /overview has too. Their size does not grow with the number of databases.
+void describe_node(const NodeStatus& status, auto field) {
+  static constexpr std::array kDiskStates{kDiskOk, "hung", "full", "read-only", "failing"};
+  field("version", status.version);
+  field("git_commit", status.commit, kGitCommit);
+  field("role", status.role);
+  field("hostname", status.hostname);
+  field("node_id", status.node_id);
+  field("cluster_id", status.cluster_id, {.is_hex = true});
+  field("epoch", status.epoch.value);
+  field("mount", status.mount);
+  field("passthrough", status.passthrough.transform([](const Status& state) { return PassthroughStatus{state}; }),
+        {"Whether the mount has FUSE passthrough, and if not, why. Null without a mount."});
+  field("security", status.security);
+  field("plain_dir", status.plain_dir,
+        {"Where applications open the databases of `litefs serve`. Empty for other nodes."});
+  field("addr", status.addr);
+  field("primary", status.primary, {"Null on the primary, and if no primary is known."});
+  field("lag_ms", status.lag_ms, {"Null until a replica has caught up once."});
+  field("detail", status.detail);
+  field("disk", status.disk,
+        {.help = "Whether the node's disk takes writes. If not, `detail` says more.", .choices = kDiskStates});
+  field("uncovered", status.application.uncovered, {"What the application writes and the node does not replicate."});
+  field("files", status.application.files, {"The files of files.dir; null without that key."});
+  if (status.application.situation) describe(*status.application.situation, field);
+  field("waits_for", status.waits_for, {"Why a replica is not ready; empty when it is."});
+  field("backup", status.backup, {"Null if no backup is configured."});
+}
+
+void describe(fields::Is<NodeStatus> auto& status, auto field) {
+  describe_node(status, field);
+  field("databases", status.databases);
+  field("local_files", status.local_files,
+        {"The mount's other files, which only this node has, and the first 1,000 names. Null if it takes none."});
+  field("peers", status.peers);
+  field("rejected", status.rejected, {"Files that were put among the databases, but are not databases."});
+  field("would_lose_txids", status.would_lose_txids, {"If promoted by force now."});
+  field("lease", status.lease);
+}
+
 // What to do about a database that is stopped or fenced. `serves`: the node is `litefs serve`.
 const char* database_remedy(DatabaseState state, const std::string& detail, bool serves);
 
 std::string status_json(const NodeStatus& status);
-// These two write into an object that is begun. The node's keys are those before "databases".
-void write_node_keys(JsonWriter& json, const NodeStatus& status);
-void write_database_keys(JsonWriter& json, const DatabaseStatus& db);
 // For a terminal; `now_wall_ms` is what "connected since" is counted from. `others`: lines about databases that are not
 // in `status` (status_view.h).
 std::string status_text(const NodeStatus& status, int64_t now_wall_ms, const std::string& others = "");

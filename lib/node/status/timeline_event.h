@@ -1,19 +1,15 @@
-// One entry of a cluster's timeline. It has the same JSON in the status, in DATA/timeline and between nodes:
-//
-//   {"id", "revision", "node_id", "hostname", "kind", "severity": "routine" | "warning" | "outage", "at_ms",
-//    "length_ms": number | null, "lasts", "count", "what", "remedy", "output": [lines]}
-//
-// "at_ms" counts from 1970, by the clock of the node that has recorded the event. Keys and kinds are only ever added.
-// Thread rule: plain values.
+// One entry of a cluster's timeline. It has the same JSON in the status, in DATA/timeline and between nodes, so keys
+// and kinds are only ever added. Thread rule: plain values.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "base/json_writer.h"
 #include "base/types.h"
+#include "json/fields.h"
 #include "json/json.h"
 
 namespace litefs {
@@ -33,7 +29,7 @@ inline constexpr const char* kNodeAway = "node-away";
 }  // namespace event_kind
 
 enum class Severity { kRoutine, kWarning, kOutage };
-const char* severity_name(Severity severity);
+inline auto names_of(Severity /*severity*/) { return std::array{"routine", "warning", "outage"}; }
 
 struct TimelineEvent {
   static constexpr size_t kTextBytesMax = 1000;
@@ -55,15 +51,28 @@ struct TimelineEvent {
   std::string hostname{};
 };
 
-void write_event(JsonWriter& json, const TimelineEvent& event);
-// Nothing: it is no event. Texts are cut to their limits.
-std::optional<TimelineEvent> read_event(const Json& json);
+// These bound what a peer or a damaged file can make a node hold.
+inline constexpr fields::Form kShortTexts{.text_bytes_max = TimelineEvent::kTextBytesMax};
+inline constexpr fields::Form kOutputLines{.items_max = TimelineEvent::kOutputLinesMax,
+                                           .text_bytes_max = TimelineEvent::kOutputLineBytesMax};
 
-// Readers of single values, which bound what a peer or a damaged file says.
-std::string read_short_text(const Json& json);
-int64_t read_milliseconds(const Json& json);
-uint64_t read_hex_id(const Json& json);
-std::vector<std::string> read_output_lines(const Json& json);
-void write_output_lines(JsonWriter& json, const std::vector<std::string>& lines);
+void describe(fields::Is<TimelineEvent> auto& event, auto field) {
+  field("id", event.id, {.is_hex = true});
+  field("revision", event.revision);
+  field("node_id", event.node);
+  field("hostname", event.hostname);
+  field("kind", event.kind);
+  field("severity", event.severity);
+  field("at_ms", event.at_ms, {"Since 1970, by the clock of the node that has recorded the event."});
+  field("length_ms", event.length_ms);
+  field("lasts", event.lasts);
+  field("count", event.count);
+  field("what", event.what);
+  field("remedy", event.remedy);
+  field("output", event.output, kOutputLines);
+}
+
+// Returns nothing if the JSON is no event.
+std::optional<TimelineEvent> read_event(const Json& json);
 
 }  // namespace litefs
