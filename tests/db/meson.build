@@ -11,13 +11,16 @@ test_db = executable('test_db',
 test('db', test_db, timeout: test_seconds)
 
 random_application_lib = static_library('test-random-application', files('random_application.cc'),
-  dependencies: [sharing_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
+  dependencies: [db_dep, test_doctest_dep, sqlite_dep], include_directories: top_inc,
+  override_options: test_options, cpp_args: test_args)
 random_application_dep = declare_dependency(link_with: random_application_lib)
 log_replay_lib = static_library('test-log-replay', files('log_replay.cc'),
-  dependencies: [sharing_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
+  dependencies: [db_dep, test_doctest_dep, sqlite_dep], include_directories: top_inc,
+  override_options: test_options, cpp_args: test_args)
 
 capture_vfs_lib = static_library('test-capture-vfs', files('capture_vfs.cc'),
-  dependencies: [sharing_dep, test_doctest_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
+  dependencies: [db_dep, test_doctest_dep, sqlite_dep], include_directories: top_inc,
+  override_options: test_options, cpp_args: test_args)
 test_copy = executable('test_copy', files('copy_test.cc', 'damage_test.cc', 'wal_reset_test.cc'), link_with: capture_vfs_lib,
   dependencies: [sharing_dep, test_main_dep, sqlite_dep], override_options: test_options, cpp_args: test_args)
 test('copy', test_copy, timeout: test_seconds)
