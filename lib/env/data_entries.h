@@ -90,6 +90,7 @@ inline constexpr DataEntry kDataEntries[] = {
      "text: the directory of the sockets, if they are elsewhere"},
     {"api.sock", DataEntry::kScratch, "lib/web/web_service.h", "a socket for the HTTP requests of local commands"},
     {"status.sock", DataEntry::kScratch, "lib/web/web_service.h", "left by a release before 0.6.0; a start removes it"},
+    {"sockets-stay", DataEntry::kScratch, "lib/tools/daemon/chosen_directory.h", "left by a release before 0.6.0"},
     {"close.sock*", DataEntry::kScratch, "lib/serve/commit_server.h", "a socket for closes, if no commit waits"},
     {"clients.sock", DataEntry::kScratch, "lib/embed/ipc_server.h", "a socket for other processes of an embedded node"},
     {"guests.sock", DataEntry::kScratch, "lib/embed/guests/guest_server.h",

@@ -124,7 +124,7 @@ for release in RELEASES:
 
 
 class DefaultDataDirOf030(ReleaseCase):
-    """Scripts that were written for release 0.3.0 find `api.sock` and the link `db` in it."""
+    """Release 0.3.0 has left `api.sock` and the link `db` in it."""
 
     def setUp(self):
         stored = StoredCluster("33a03828", "bucket", "killed", "chosen")
@@ -133,15 +133,8 @@ class DefaultDataDirOf030(ReleaseCase):
         named = self.old.data
         named.rename(self.old.use_default_data_dir(application_directory(self.old)).data)
 
-    def test_it_keeps_its_socket_and_its_link_until_the_link_is_removed(self):
+    def test_it_opens_whole_and_loses_its_socket_and_its_link(self):
         node = self.old
-        for end in node.stop, node.kill, node.stop:
-            node.start()
-            self.assertEqual((node.data / "db").resolve(), node.mount.resolve())
-            self.assertTrue(answers_on_api_socket(node.data))
-            self.assertEqual(rows_of(node, "wal.db"), self.rows)
-            end()
-        (node.data / "db").unlink()
         self.assertEqual(rows_of(node.start(), "wal.db"), self.rows)
         self.assertEqual([path for path in node.data.iterdir() if path.is_symlink() or path.is_socket()], [])
 

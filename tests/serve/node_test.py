@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from support.case import ServeCase, main_without_root
-from support.node import CREATE, ROWS, WAL, insert, state_of, until
+from support.node import CREATE, ROWS, TOP, WAL, insert, state_of, until
 
 MB = 1 << 20
 WRITE_LOCK, CHECKPOINT_LOCK, READ0_LOCK = 120, 121, 123  # bytes of a wal-index
@@ -31,6 +31,18 @@ class Start(ServeCase):
         primary.sql("app.db", insert(2))
         until(lambda: primary.text(".role") == "primary\n")
         replica.until_rows([1, 2])
+
+    def test_a_migration_from_litefs_replaces_no_database(self):
+        source = self.top / "of-litefs"
+        subprocess.run([sys.executable, TOP / "tests/system/litefs_directory.py", "make", source, self.top / "whole"],
+                       check=True)
+        node = self.node().start()
+        node.sql("replica.db", WAL, CREATE, insert(1))
+        self.succeeds(node, "sync")
+        migrated = node.litefs("migrate", source)
+        self.assertIn("there is a database of this name with other content", migrated.stdout + migrated.stderr)
+        self.assertEqual(node.sql("replica.db", ROWS), [(1,)])
+        self.assertEqual(node.sql("wal.db", "SELECT count(*) FROM t"), [(51,)])
 
     def test_an_empty_cluster_is_ready_and_restarts(self):
         for node in self.cluster(2):

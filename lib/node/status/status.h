@@ -168,7 +168,6 @@ void describe(fields::Is<PassthroughStatus> auto& passthrough, auto field) {
   field("reason", passthrough.state.ok() ? std::string() : passthrough.state.error().message());
 }
 
-// It has over 25 fields: each key of the JSON has one.
 struct NodeStatus {
   std::string version;
   std::string commit;

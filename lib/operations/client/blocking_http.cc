@@ -44,17 +44,16 @@ Status BlockingHttp::connect(const HostPort& address) {
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owner(first, freeaddrinfo);
   int error = 0;
   for (const addrinfo* one = first; one; one = one->ai_next) {
-    socket_ = Descriptor(socket(one->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    error = socket_.valid() && ::connect(socket_.get(), one->ai_addr, one->ai_addrlen) == 0 ? 0 : errno;
+    error = open_socket(one->ai_family) && ::connect(socket_->get(), one->ai_addr, one->ai_addrlen) == 0 ? 0 : errno;
     if (error == EINPROGRESS) {
       const Result<int> ready = wait_for(POLLOUT, std::min(kHttpConnectMax, patience_.silence_max));
       if (!ready.ok() && ready.error().code() != ErrorCode::kTimedOut) return ready.error();
       error = ETIMEDOUT;
       socklen_t size = sizeof error;
-      if (ready.ok()) getsockopt(socket_.get(), SOL_SOCKET, SO_ERROR, &error, &size);
+      if (ready.ok()) getsockopt(socket_->get(), SOL_SOCKET, SO_ERROR, &error, &size);
     }
     if (error != 0) continue;
-    keep_socket_alive(socket_.get());
+    keep_socket_alive(socket_->get());
     return {};
   }
   return Error(ErrorCode::kUnavailable, failed + errno_text(error));
@@ -91,15 +90,22 @@ Status BlockingHttp::begin_tls(const Credentials::Ptr& credentials) {
   return Error(ErrorCode::kUnavailable, "it has closed the connection, perhaps because it stops");
 }
 
+// False: errno says why not. The child of a fork() closes the socket, so the node sees when this process hangs up.
+bool BlockingHttp::open_socket(int family) {
+  socket_.reset();
+  socket_.emplace(
+      OwnedDescriptor::from([family] { return socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0); }));
+  return socket_->get() >= 0;
+}
+
 Status BlockingHttp::connect_local(const std::string& path) {
   address_ = {"localhost", 80};
   shown_ = "the node";
   const std::string failed = "cannot connect to " + path;
   const UnixAddress address = TRY(UnixAddress::of(path, failed));
-  socket_ = Descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (!socket_.valid()) return errno_error(errno, failed);
+  if (!open_socket(AF_UNIX)) return errno_error(errno, failed);
   const auto until = std::chrono::steady_clock::now() + patience_.silence_max;
-  while (::connect(socket_.get(), address.get(), UnixAddress::size()) != 0) {
+  while (::connect(socket_->get(), address.get(), UnixAddress::size()) != 0) {
     // A socket's file outlives a killed process.
     if (errno == ECONNREFUSED) return Error(ErrorCode::kNotFound, failed + ": " + errno_text(ECONNREFUSED));
     // EAGAIN: the listener's queue is full. A unix-domain socket cannot be polled for room in it.
@@ -115,7 +121,7 @@ Result<int> BlockingHttp::wait_for(short events, std::chrono::milliseconds time_
   const auto until = std::chrono::steady_clock::now() + time_max;
   do {
     if (patience_.check) TRY(patience_.check());
-    pollfd ready{socket_.get(), events, 0};
+    pollfd ready{socket_->get(), events, 0};
     if (poll(&ready, 1, static_cast<int>(HttpPatience::kCheckEvery.count())) > 0) return ready.revents;
   } while (std::chrono::steady_clock::now() < until);
   return Error(ErrorCode::kTimedOut, shown_ + " does not answer");
@@ -146,7 +152,7 @@ Result<bool> BlockingHttp::send_raw(ByteView bytes) {
       if (!is_open.ok() || !is_open.value() || !unparsed_.empty()) return false;
       continue;
     }
-    const ssize_t sent = ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    const ssize_t sent = ::send(socket_->get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
     if (sent < 0 && errno != EAGAIN && errno != EINTR) return false;
     if (sent > 0) bytes = bytes.subspan(static_cast<size_t>(sent));
   }
@@ -157,7 +163,7 @@ Result<bool> BlockingHttp::receive() {
   if (tls_ && tls_->has_peer_ended()) return false;
   buffer_.resize(kHttpReadBytes);
   TRY(wait_for(POLLIN, patience_.silence_max));
-  const ssize_t got = recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
+  const ssize_t got = recv(socket_->get(), buffer_.data(), buffer_.size(), 0);
   if (got < 0 && (errno == EAGAIN || errno == EINTR)) return true;
   if (got < 0) return Error(ErrorCode::kUnavailable, "the connection to " + shown_ + " broke off");
   unparsed_ = ByteView(buffer_).first(static_cast<size_t>(got));

@@ -7,10 +7,11 @@
 
 #include <chrono>
 #include <functional>
+#include <optional>
 #include <string>
 
-#include "env/descriptor.h"
 #include "env/net/address.h"
+#include "env/owned_descriptor.h"
 #include "http/parser.h"
 #include "operations/client/node_login.h"
 #include "tls/session.h"
@@ -57,6 +58,7 @@ class BlockingHttp {
   Result<std::string> read_all();
 
  private:
+  bool open_socket(int family);
   // Answers poll()'s events.
   Result<int> wait_for(short events, std::chrono::milliseconds time_max);
   Status begin_tls(const Credentials::Ptr& credentials);
@@ -68,7 +70,7 @@ class BlockingHttp {
   const HttpPatience patience_;
   HostPort address_;
   std::string shown_;  // for messages
-  Descriptor socket_;
+  std::optional<OwnedDescriptor> socket_{std::in_place};
   std::unique_ptr<TlsSession> tls_;
   std::string token_;
   Bytes ciphertext_;  // that is still to be sent

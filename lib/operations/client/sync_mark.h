@@ -19,8 +19,15 @@ class SyncMark {
 
   // A timeout of 0 stands for durability.timeout.
   Status wait(std::chrono::milliseconds timeout = {}) {
-    TRY(node_.run(op::Sync{timeout, since_}, {.silence_max = HttpPatience::kLong}));
-    return {};
+    const auto synced = node_.run(op::Sync{timeout, since_}, {.silence_max = HttpPatience::kLong});
+    if (synced.ok()) return {};
+    // The change has been committed. But callers read these codes as a refusal that has changed nothing: for example,
+    // kDiverged tells of conflicts in an undo.
+    switch (const Error& why = synced.error(); why.code()) {
+      case ErrorCode::kDiverged: return Error(ErrorCode::kInvalid, why.message());
+      case ErrorCode::kReadOnly: return Error(ErrorCode::kBusy, why.message());
+      default: return why;
+    }
   }
 
  private:

@@ -26,7 +26,6 @@ struct InitNode {
   std::string region{};
 };
 
-// It has over 25 fields, as each flag of the command has one.
 struct InitPlan {
   InitLayout layout = InitLayout::kOneNode;
   bool serves = true;             // the next steps name `litefs serve`
