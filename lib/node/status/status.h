@@ -1,8 +1,8 @@
 // What a running node tells about itself. status_reporter.cc fills a NodeStatus, and status_json() and status_text()
 // render it.
 //
-// Each record lists its JSON keys in describe() (json/fields.h). Keys are only ever added. To add one, add the field and
-// its line there, fill it in status_reporter.cc, and run `tests/web/openapi_test.py -write`.
+// Each record lists its JSON keys in describe() (json/fields.h). Keys are only ever added. To add a key, add the field
+// and its line there, fill it in status_reporter.cc, and run `tests/web/openapi_test.py -write`.
 //
 // Thread rule: plain values, any thread.
 #pragma once
