@@ -31,6 +31,7 @@ NodeStatus primary() {
   db.log_bytes = 2048;
   status.databases.push_back(db);
   PeerStatus peer;
+  peer.software.version = "0.1.0";
   peer.node_id = {0x33};
   peer.hostname = "b";
   peer.address = "10.0.0.2:4711";
