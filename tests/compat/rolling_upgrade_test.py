@@ -24,7 +24,6 @@ from support.cluster import make_primary, primary_of, start_all, write
 from support.file_tree import tree_of
 from support.files import ARCHIVE, lost_files
 from support.follower import Follower
-from support.mounted import now_text
 from support.node import CREATE, LITEFS, ROWS, WAL, insert, until
 from support.secured import new_secret
 

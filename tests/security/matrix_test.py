@@ -304,12 +304,12 @@ def messages_for(node, peer_id=77, epochs_ahead=0):
 
     def hello(kind, epoch, held=b"\0"):
         ids = struct.pack("<BQQ", KINDS[kind], cluster, peer_id)
-        return PREFACES["kPreface"] + frame(1, b"\1\2" + ids + varint(epoch) +
+        return PREFACES["kPreface"] + frame(1, b"\4\4" + ids + varint(epoch) +
                                             string("peer") + string(f"http://127.0.0.1:{new_port()}") + b"\0\0"
                                             ) + (frame(2, b"\1" + held) if held else b"")
 
     page = (node.mount / DATABASE).read_bytes()[4096:8192]
-    welcome = struct.pack("<BBQ", 3, 2, cluster)
+    welcome = struct.pack("<BBQ", 3, 4, cluster)
     nothing_of_it = b"\1" + string(DATABASE) + bytes(18)
     return {
         "kKindReplication": (hello("kKindReplication", epoch), DATABASE.encode()),

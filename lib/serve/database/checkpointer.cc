@@ -239,7 +239,7 @@ Result<bool> Checkpointer::copy_captured(WalPin& pin, bool drains) {
 }
 
 // Whether the WAL should be restarted now: it would pass its limit during the next passes.
-bool Checkpointer::is_nearly_full(const WalIndexHeader& header) {
+bool Checkpointer::is_nearly_full(const WalIndexHeader& header) const {
   const uint64_t size_bytes = wal_bytes(header, header.max_frame);
   return size_bytes >= wal_bytes_max_ / 4 &&
          size_bytes + std::max(wal_bytes_max_ / 4, 2 * pass_growth_bytes_) >= wal_bytes_max_;

@@ -74,7 +74,7 @@ class Checkpointer {
   Status copy_in_pause(WalPin& pin, std::chrono::milliseconds write_max, std::chrono::milliseconds pass_max)
       REQUIRES(mutex_);
   Result<bool> needs_long_pass(WalPin& pin, std::chrono::milliseconds pass_max) const REQUIRES(mutex_);
-  bool is_nearly_full(const WalIndexHeader& header) REQUIRES(mutex_);
+  bool is_nearly_full(const WalIndexHeader& header) const REQUIRES(mutex_);
   bool is_about_to_grow(const WalIndexHeader& header) const REQUIRES(mutex_);
   Status begin_yield(WalPin& pin, uint32_t frame) REQUIRES(mutex_);
   Status end_yield(WalPin& pin, const WalProgress& progress) REQUIRES(mutex_);
