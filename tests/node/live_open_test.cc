@@ -1,6 +1,7 @@
 // A node that takes over databases which another process goes on using.
 #include "db/capture/wal_capture.h"
 #include "db/shell.h"
+#include "embed/vfs_sharing.h"
 #include "node/core/front_end.h"
 #include "node/database_catalog.h"
 #include "node/node.h"
